@@ -20,7 +20,7 @@ final class FailureReports: Sendable {
     fileprivate static let period = Duration.seconds(10)
     fileprivate static let periodLimit = 16
     /// Many programs exit after a failure, so the call waits this long for the report to arrive.
-    fileprivate static let patience: Int64 = 100_000_000
+    fileprivate static let patience: Duration = .milliseconds(100)
     fileprivate static let retryNanoseconds: Int64 = 1_000_000_000
     /// A restarted token host has forgotten the version.
     fileprivate static let repeatNanoseconds: Int64 = 10_000_000_000
@@ -29,12 +29,7 @@ final class FailureReports: Sendable {
     fileprivate let dueAt = Atomic<Int64>(.min)
     /// The position of a route that has worked, and therefore knows the login.
     fileprivate let route = Atomic<Int>(0)
-    private let failovers = Atomic<UInt64>(0)
-
-    func noteFailover(at now: Instant) {
-        failovers.add(1, ordering: .relaxed)
-        reportSoon(after: now)
-    }
+    fileprivate let failovers = Atomic<UInt64>(0)
 
     fileprivate func reportSoon(after now: Instant) {
         _ = dueAt.min(now.nanoseconds + Self.retryNanoseconds, ordering: .relaxed)
@@ -95,17 +90,31 @@ extension Library {
         }
         guard let ready else { return }
         let now = clock.now()
-        let reply = try? exchange(
-            .report(failures.take(in: slot, at: now)), session: 0, with: ready, of: view,
-            until: now.nanoseconds + FailureReports.patience)
-        guard reply == nil else { return }
+        let report: ProviderReport = failures.take(in: slot, at: now)
+        var call: ProviderCall = ProviderCall(view: view).bound(
+            to: ready, within: FailureReports.patience, from: now)
+        var plan: SingleRequest = SingleRequest { _ in .report(report) }
+        do throws(CallError) {
+            _ = try run(&call, &plan)
+            return
+        } catch { guard error.isOutage else { return } }
         // The nodes merge a failure that arrives twice.
         failures.state.withLock { $0.unsent = (unsent + $0.unsent).suffix(ProviderReport.failureLimit) }
     }
 
+    /// Counts the routes that a successful call has tried in vain.
+    func noteFailover(from routes: EndpointSet, of view: DirectoryView, at now: Instant) {
+        failures.failovers.add(1, ordering: .relaxed)
+        failures.reportSoon(after: now)
+        for route in routes {
+            let count: UInt64 = view.endpoints[route].failovers.add(1, ordering: .relaxed).newValue
+            transport.note(failovers: count, from: view.routes[route])
+        }
+    }
+
     /// Call after a success on this route. Does not wait.
-    func reportIfDue(to endpoint: Int, of view: DirectoryView) {
-        let (now, due) = (clock.now(), failures.dueAt.load(ordering: .relaxed))
+    func reportIfDue(to endpoint: Int, of view: DirectoryView, at now: Instant) {
+        let due = failures.dueAt.load(ordering: .relaxed)
         guard now.nanoseconds >= due,
             failures.dueAt.compareExchange(
                 expected: due, desired: now.nanoseconds + FailureReports.repeatNanoseconds, ordering: .relaxed

@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import Glibc
 internal import OperationWire
 internal import RingLink
@@ -32,8 +33,7 @@ final class Library: Sendable {
     let unconfirmed = UnconfirmedRequests()
     let replayBudget = ReplayBudget()
     let pendingLogout = PendingLogout()
-    /// Counts the calls from which `resultChecks.sample` is drawn.
-    let sampledCalls = Atomic<UInt64>(0)
+    let checkSelector: CheckSelector = CheckSelector()
     let readKeys = ReadKeys()
     let generations = Mutex(GenerationHistory())
     let unfinished = UnfinishedRequests()

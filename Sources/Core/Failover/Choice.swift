@@ -72,6 +72,12 @@ private enum Condition: Int, CaseIterable {
 }
 
 extension EndpointBoard {
+    /// Orders routes by condition and distance, without regard to their load.
+    func cost(of position: Int) -> Int {
+        let score = score(of: position)
+        return (score.isWell ? 0 : score.isReady ? 1 : 2) << 16 + distance(of: position)
+    }
+
     /// Chooses among `candidates`.
     /// - Parameters:
     ///   - turn: Where to begin, so that equals take turns.

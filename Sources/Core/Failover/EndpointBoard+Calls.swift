@@ -13,14 +13,20 @@ extension EndpointBoard {
         if let end = call.patienceEnds, now >= end, !extendPatience(&call, at: now) {
             return giveUpConfirmation(&call, at: now)
         }
+        if call.retry.isSequential { return nextInSequence(&call, at: now) }
         switch call.pending {
         case .retry(let position): return send(&call, to: position, reopening: false, at: now)
         case .reopen(let position): return send(&call, to: position, reopening: true, at: now)
         case .nothing, .fail: break
         }
+        // After one crash, two requests at once could crash a third token host.
+        if call.crashes.count == 0 || !call.isWaiting, let route = call.resumed.popFirst() {
+            return send(&call, to: route, reopening: false, at: now)
+        }
         guard call.isWaiting else { return afterNothing(&call, at: now) }
-        return abandonSurplus(&call, at: now) ?? widen(&call, at: now) ?? replaceUnhealthy(&call, at: now)
-            ?? whileWaiting(&call, at: now)
+        if let step = abandonSurplus(&call, at: now) ?? widen(&call, at: now) { return step }
+        if let end = stepsAreOnTime(call, at: now) { return wait(call, until: end.nanoseconds) }
+        return replaceUnhealthy(&call, at: now) ?? whileWaiting(&call, at: now)
     }
 
     private func giveUpLate(_ call: inout RoutedCall, at now: Instant) -> CallStep {
@@ -40,7 +46,7 @@ extension EndpointBoard {
     private func afterNothing(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.roundStartsAt else { return wait(call, until: call.roundStartsAt) }
         let able = able(call)
-        var candidates = avoiding(call.crashedDevices, among: able.subtracting(call.failed))
+        var candidates = avoiding(call.crashes.devices, among: able.subtracting(call.failed))
         if call.insistsOnConfirmation {
             candidates = avoiding(absent(among: candidates, for: call.type, at: now), among: candidates)
         }
@@ -125,7 +131,8 @@ extension EndpointBoard {
     /// node would otherwise cost one hedge time for each request that it holds or relays.
     private func replaceUnhealthy(_ call: inout RoutedCall, at now: Instant) -> CallStep? {
         let awaited = healthy(among: call.inFlight)
-        guard awaited != call.inFlight, deviceCount(awaited) < call.width, !call.isFull, call.crashes == 0,
+        guard awaited != call.inFlight, deviceCount(awaited) < call.width, !call.isFull,
+            call.crashes.count == 0,
             call.patience == 0
         else { return nil }
         let taken = awaited.reduce(call.inFlight.union(call.failed)) { $0.union(device(at: $1)) }
@@ -143,7 +150,7 @@ extension EndpointBoard {
     private func whileWaiting(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.hedgeAt else { return wait(call, until: call.hedgeAt) }
         holdAgainst(&call, at: now)
-        let candidates = avoiding(call.crashedDevices, among: able(call).subtracting(call.failed))
+        let candidates = avoiding(call.crashes.devices, among: able(call).subtracting(call.failed))
             .subtracting(call.inFlight)
         guard !candidates.isEmpty else {
             guard call.hasPassingFailure || !call.repeatable.isEmpty, call.hasRoundsLeft else {
@@ -206,6 +213,7 @@ extension EndpointBoard {
     /// endpoints would otherwise not get their turn before the deadline.
     private func added(_ call: inout RoutedCall, _ attempt: Attempt, at now: Instant) -> Instant {
         call.add(attempt)
+        call.resumed.remove(attempt.endpoint)
         let untried = deviceCount(able(call).subtracting(call.failed).subtracting(call.inFlight))
         let remaining = call.deadline.nanoseconds - now.nanoseconds
         let silence = max(settings.hedgeNanoseconds, call.patience)
@@ -223,15 +231,32 @@ extension EndpointBoard {
         _ call: inout RoutedCall, _ endpoint: Int, _ outcome: AttemptOutcome, at now: Instant
     ) -> CallProgress {
         guard let attempt = call.remove(endpoint: endpoint) else { return .goOn }
+        guard !call.retry.isSequential else {
+            endInSequence(&call, on: endpoint, outcome)
+            return outcome == .success ? .finished : .goOn
+        }
         release(attempt.endpoint)
+        var outcome: AttemptOutcome = outcome
+        // Token hosts and relays report an expired request as a device error.
+        if attempt.expiresAt < call.deadline, attempt.expiresAt - now < RouterSettings.expiryMargin,
+            outcome.mayHaveLostObjects && outcome != .crashed || outcome == .isolatedError(CKR.DEVICE_ERROR)
+        {
+            outcome = .lost
+        }
         let hasRetried = call.repeated.contains(attempt.endpoint)
         // A module may begin a multi-part operation without its HSM.
-        note(attempt, outcome, hasRetried: hasRetried, showsProgress: !call.type.isMultiPart, at: now)
+        let usedHSM: Bool = !call.type.isMultiPart || call.retry.isStream
+        note(attempt, outcome, hasRetried: hasRetried, showsProgress: usedHSM, at: now)
         switch outcome {
         case .success:
             return .finished
         case .unsuitable, .refused:
             call.unsuitable.insert(attempt.endpoint)
+        case .isolatedError where call.retry.isStream && call.repeated.isEmpty && !call.awaitsConfirmation:
+            // A token host repeats other operations itself, but not a step. This route may be the only one.
+            call.repeated.insert(attempt.endpoint)
+            call.unsuitableFailure = .deviceError
+            call.pending = .retry(attempt.endpoint)
         case .isolatedError(let value):
             call.unsuitable.insert(attempt.endpoint)
             if value == CKR.DEVICE_ERROR { call.unsuitableFailure = .deviceError }
@@ -252,10 +277,10 @@ extension EndpointBoard {
         return .goOn
     }
 
-    private func noteCrash(_ call: inout RoutedCall, on position: Int) {
-        call.crashes += 1
-        call.crashedDevices = call.crashedDevices.union(device(at: position))
-        if call.crashes >= RoutedCall.crashLimit { call.pending = .fail(.crashedHosts) }
+    func noteCrash(_ call: inout RoutedCall, on position: Int) {
+        call.crashes.count += 1
+        call.crashes.devices = call.crashes.devices.union(device(at: position))
+        if call.crashes.isAtLimit { call.pending = .fail(.crashedHosts) }
     }
 
     private func follow(
@@ -295,7 +320,7 @@ extension EndpointBoard {
 
     /// Lets go of all that is in flight.
     func letGo(_ call: inout RoutedCall, at now: Instant) {
-        guard call.isWaiting else { return }
+        guard call.isWaiting, !call.retry.isSequential else { return }
         holdAgainst(&call, at: now)
         while call.inFlightCount > 0 { release(call.remove(at: 0).endpoint) }
     }

@@ -12,7 +12,8 @@ extension EndpointBoard {
     /// Sends the request to a further HSM at once, if the call needs more answers than it awaits.
     func widen(_ call: inout RoutedCall, at now: Instant) -> CallStep? {
         // The attempt in flight may be crashing a second token host.
-        guard call.width > 1, call.crashes == 0, !call.isFull, deviceCount(call.inFlight) < call.width else {
+        guard call.width > 1, call.crashes.count == 0, !call.isFull, deviceCount(call.inFlight) < call.width
+        else {
             return nil
         }
         let candidates = call.inFlight.reduce(able(call).subtracting(call.failed)) {
@@ -48,7 +49,9 @@ extension EndpointBoard {
     /// An HSM that completes other calls is only busy, so the call keeps its place in the queue.
     func extendPatience(_ call: inout RoutedCall, at now: Instant) -> Bool {
         guard hasProgressed(able(call).subtracting(call.failed), after: now - call.patienceStep) else {
-            return false
+            guard let end = stepsAreOnTime(call, at: now) else { return false }
+            call.patienceEnds = end
+            return true
         }
         call.patienceEnds = now + call.patienceStep
         return true

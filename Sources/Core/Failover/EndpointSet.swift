@@ -35,6 +35,13 @@ package struct EndpointSet: Hashable, Sendable {
     /// Takes `position` out.
     package mutating func remove(_ position: Int) { rawValue &= ~Self.bit(position) }
 
+    /// Removes and returns the lowest position.
+    package mutating func popFirst() -> Int? {
+        guard rawValue != 0 else { return nil }
+        defer { rawValue &= rawValue - 1 }
+        return rawValue.trailingZeroBitCount
+    }
+
     /// What is in both.
     package func intersection(_ other: EndpointSet) -> EndpointSet {
         EndpointSet(rawValue: rawValue & other.rawValue)

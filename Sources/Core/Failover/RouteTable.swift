@@ -45,7 +45,7 @@ package struct RouteCondition: Hashable, Sendable {
 }
 
 /// The routes of one directory and the router over them. Positions in `routes` are the router's positions.
-package struct RouteTable: Sendable {
+package final class RouteTable: Sendable {
     package struct Route: Hashable, Sendable {
         package var name: RouteName
         /// The position in `Directory.endpoints`.
@@ -58,7 +58,11 @@ package struct RouteTable: Sendable {
     package let router: Router
     /// The routes that calls may use.
     package let inService: EndpointSet
+    /// How the return values of each route are to be understood.
+    package let failureTables: [FailureTable]
     private let byEndpoint: [EndpointSet]
+    /// The routes that have a mechanism which not all have.
+    private let offering: [UInt64: EndpointSet]
     /// The directory reflects the log at least up to this index.
     private let logIndex: UInt64
 
@@ -66,10 +70,13 @@ package struct RouteTable: Sendable {
     ///   - localNode: The node on this machine, if any.
     ///   - seed: Orders nodes at the same distance. Different seeds spread callers over the nodes.
     ///   - former: The table of the preceding directory, whose observations are kept.
+    ///   - overrides: This machine's lines for the failure tables, by vendor. They take precedence.
     package init(
-        _ directory: Directory, localNode: UInt64?, seed: UInt64, processors: Int, after former: RouteTable?
+        _ directory: Directory, localNode: UInt64?, seed: UInt64, processors: Int, after former: RouteTable?,
+        overrides: [String: String] = [:]
     ) {
-        routes = Self.routes(of: directory, localNode: localNode, seed: seed)
+        let routes: [Route] = Self.routes(of: directory, localNode: localNode, seed: seed)
+        self.routes = routes
         var byEndpoint = [EndpointSet](repeating: EndpointSet(), count: directory.endpoints.count)
         var inService = EndpointSet()
         var entries: [RouterEndpoint] = []
@@ -91,6 +98,20 @@ package struct RouteTable: Sendable {
         }
         self.byEndpoint = byEndpoint
         self.inService = inService
+        let tables: [FailureTable] = directory.endpoints.map { entry in
+            let table: FailureTable =
+                (try? FailureTable(vendor: entry.failureVendor, overrides: entry.failureOverrides))
+                ?? .standard
+            return (try? table.overridden(by: overrides[entry.failureVendor] ?? "")) ?? table
+        }
+        failureTables = routes.map { tables[$0.endpoint] }
+        var offering: [UInt64: EndpointSet] = [:]
+        for offer in directory.offers where offering[offer.mechanism.type] == nil {
+            offering[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {
+                $0.union(byEndpoint[Int($1)])
+            }
+        }
+        self.offering = offering
         var settings = RouterSettings()
         settings.boundSilence(to: .milliseconds(Int64(directory.hedgeMilliseconds)))
         settings.deadline = .milliseconds(Int64(directory.deadlineMilliseconds))
@@ -141,6 +162,14 @@ package struct RouteTable: Sendable {
 
     /// The routes to the endpoint at this position of the directory.
     package func routes(to endpoint: UInt32) -> EndpointSet { byEndpoint[Int(endpoint)] }
+
+    var endpointCount: Int { byEndpoint.count }
+
+    package func routes(offering mechanism: UInt64) -> EndpointSet { offering[mechanism] ?? .all }
+
+    package func routes(toHSMs names: [String]) -> EndpointSet {
+        EndpointSet(first: routes.count).subset { names.contains(routes[$0].name.endpoint) }
+    }
 
     /// The routes to a key's verified replicas.
     package func routes(to key: Directory.Key) -> EndpointSet {

@@ -15,6 +15,10 @@ package struct Attempt: Hashable, Sendable {
     package var isHedge: Bool
     /// An overdue attempt is held against its endpoint once.
     var isOverdue = false
+    /// The deadline of its latest request. That of the call may have been extended since.
+    var expiresAt: Instant = Instant(nanoseconds: .max)
+    /// For a step of a stream, when it becomes worth a replay on another route.
+    var lateAt: Instant = Instant(nanoseconds: .min)
 }
 
 /// How an attempt ended.
@@ -40,6 +44,17 @@ package enum AttemptOutcome: Hashable, Sendable {
     package init(unsuitable value: UInt64) {
         self = value == CKR.MECHANISM_INVALID ? .refused : .isolatedError(value)
     }
+
+    init(_ failureClass: FailureClass, _ returnValue: UInt64? = nil) {
+        self = .failure(Classification(returnValue: returnValue.map { UInt($0) }, failureClass: failureClass))
+    }
+
+    /// No reply has arrived.
+    static var lost: AttemptOutcome { AttemptOutcome(.gone) }
+
+    var mayHaveLostObjects: Bool {
+        if case .failure(let failure) = self { failure.failureClass == .gone } else { self == .crashed }
+    }
 }
 
 /// What the caller is to do next.
@@ -54,34 +69,6 @@ package enum CallStep: Hashable, Sendable {
     case abandon(Attempt)
     /// It has failed.
     case fail(CallFailure)
-}
-
-/// Why a call was given up.
-package enum CallFailure: Error, Hashable, Sendable {
-    /// No answer in time; what failed last before that, if anything did.
-    case deadlineExceeded(last: Classification?)
-    /// All that could do it were busy until the deadline.
-    case busy
-    /// No endpoint in service may be asked.
-    case noEndpoint
-    /// The request's own fault: give the endpoint's error to the caller.
-    case rejected(Classification)
-    /// Every endpoint was tried; this was the last failure.
-    case allFailed(last: Classification)
-    /// No endpoint has what the request needs.
-    case unsuitable
-    /// The same, except that an HSM has returned CKR_DEVICE_ERROR, so that the request is not to blame.
-    case deviceError
-    /// The request has crashed `RoutedCall.crashLimit` token hosts.
-    case crashedHosts
-    /// HSMs have returned different results, and no two agree.
-    case disagreement
-    /// A second HSM must confirm the result, and none has.
-    case unconfirmed
-    /// A second HSM could confirm the result, but is too busy or too slow.
-    case confirmationOverdue
-    /// The HSMs that have rejected the input were too busy or too full for their test with valid input.
-    case untestedRejection
 }
 
 /// What an answer means for the call.
@@ -125,9 +112,10 @@ package struct RoutedCall: Sendable {
     var pending = Pending.nothing
     /// Failed for good in this round.
     var failed = EndpointSet()
-    /// How many token hosts the request has crashed, and all routes to their HSMs.
-    var crashes = 0
-    var crashedDevices = EndpointSet()
+    var crashes: CrashCount = CrashCount()
+    var retry: RetryRule = .freely
+    /// The routes with open streams that have not been sent the step yet.
+    var resumed: EndpointSet = EndpointSet()
     /// Lack what is needed, whatever the round.
     var unsuitable = EndpointSet()
     /// Somebody failed in this round in a way that passes: gone, busy, or nobody knows.
@@ -239,6 +227,10 @@ package struct RoutedCall: Sendable {
         repeatable = EndpointSet()
         repeated = EndpointSet()
         hasPassingFailure = false
+    }
+
+    mutating func updateAttempt(on route: Int, _ change: (inout Attempt) -> Void) {
+        for index in 0..<inFlightCount where flight[index].endpoint == route { change(&flight[index]) }
     }
 
     mutating func markOverdue(at index: Int) { flight[index].isOverdue = true }

@@ -93,12 +93,12 @@ package final class Router: Sendable {
 
     /// The positions by condition and distance, best first, for requests that are not routed as calls.
     package func ranked(_ positions: EndpointSet) -> [Int] {
-        positions.map { (cost(of: $0), $0) }.sorted { $0 < $1 }.map { $0.1 }
+        positions.map { (board.cost(of: $0), $0) }.sorted { $0 < $1 }.map { $0.1 }
     }
 
     /// The positions that are tied for the first place in `ranked`.
     package func nearest(_ positions: EndpointSet) -> EndpointSet {
-        let costs: [(cost: Int, position: Int)] = positions.map { (cost(of: $0), $0) }
+        let costs: [(cost: Int, position: Int)] = positions.map { (board.cost(of: $0), $0) }
         let lowest: Int? = costs.map { $0.cost }.min()
         return costs.reduce(EndpointSet()) { $1.cost == lowest ? $0.union(EndpointSet($1.position)) : $0 }
     }
@@ -115,11 +115,6 @@ package final class Router: Sendable {
     /// Where a request that is not routed as a call may go after it has crashed the token host at `position`.
     package func candidates(_ candidates: EndpointSet, afterCrashOn position: Int) -> EndpointSet {
         board.avoiding(endpoints[position].sameDevice, among: candidates.subtracting(EndpointSet(position)))
-    }
-
-    private func cost(of position: Int) -> Int {
-        let score = board.score(of: position)
-        return (score.isWell ? 0 : score.isReady ? 1 : 2) << 16 + board.distance(of: position)
     }
 
     /// Begins a call that has no lasting effect, so that a copy of it may go to another endpoint.

@@ -63,6 +63,9 @@ package struct RouterSettings: Hashable, Sendable {
     /// there by then.
     package mutating func boundSilence(to limit: Duration) { hedgeAfter = limit * 9 / 10 }
 
+    /// The limit that was given to `boundSilence`.
+    var longestSilence: Duration { .nanoseconds(hedgeNanoseconds / 9 * 10) }
+
     /// How long a call may take when its caller does not say.
     package var deadline: Duration {
         get { .nanoseconds(deadlineNanoseconds) }

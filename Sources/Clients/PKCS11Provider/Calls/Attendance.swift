@@ -25,7 +25,7 @@ extension Library {
     }
 
     private func sendProbe(_ position: Int, of view: DirectoryView, at now: Instant) {
-        let number = requestNumbers.add(1, ordering: .relaxed).oldValue
+        let number = nextRequestNumber()
         let milliseconds = view.directory.deadlineMilliseconds
         let deadline = now + .milliseconds(Int64(milliseconds))
         let request = OperationRequest(
@@ -51,20 +51,10 @@ extension Library {
             return (under, answer)
         }
         guard let ended, let (probe, answer) = ended else { return }
-        guard case .reply(let bytes)? = answer, let reply = try? OperationReply(decoding: bytes),
-            reply.number == probe.number, isAlive(reply, view.failureTables[position])
-        else {
+        guard let answer, view.table.failureTables[position].isAlive(answer.delivery(of: probe.number)) else {
             if answer == nil { transport.abandon(probe.pending) }
             return view.router.probed(position, succeededIn: nil, at: now)
         }
         view.router.probed(position, succeededIn: now.nanoseconds - probe.sentAt.nanoseconds, at: now)
-    }
-
-    /// An endpoint without a random generator is alive all the same; one that is busy, too.
-    private func isAlive(_ reply: OperationReply, _ table: FailureTable) -> Bool {
-        switch table.classify(UInt(reply.returnValue))?.failureClass {
-        case nil, .badRequest, .capacity: true
-        case .gone, .ambiguous, .staleSession, .credential: false
-        }
     }
 }

@@ -4,85 +4,47 @@ internal import Failover
 internal import OperationWire
 internal import Synchronization
 
-// One operation from the application's thread to an answer. The router says where the request goes, when a
-// copy goes to a second endpoint and when to give up (`Failover`); here that is carried out. Everything that
-// goes this way may be repeated: it signs, derives or reads, or it makes a session object, which dies with
-// its client wherever else it was made.
-
-/// What an operation came to.
-struct Performed {
-    var reply: OperationReply
-    /// The endpoint's position in the view.
-    var endpoint: Int
-    /// The other replies of a call that has gone to several HSMs, as far as they have created objects.
-    var copies: [(endpoint: Int, reply: OperationReply)] = []
-    /// The routes that agree on the result; empty if it was not compared.
-    var confirmedBy = EndpointSet()
-    /// Every HSM has returned another result each time.
-    var isRandomized = false
-}
+// What the callers need that still have their own failover.
 
 extension Library {
-    /// Carries an operation out on any endpoint that can do it.
-    /// - Parameters:
-    ///   - session: Owner of what is made.
-    ///   - mechanism: What the endpoint has to have.
-    ///   - only: The one endpoint that may be used, for streams.
-    ///   - excluded: Endpoints that may not be used.
-    ///   - preferred: The endpoints to try first.
-    ///   - check: How the result is checked; nil to decide by the operation and its keys.
-    ///   - operation: The operation, given what `sources` are called on the endpoint.
     func perform(
         session: UInt64, in view: DirectoryView, sources: [KeySource], using mechanism: FlatMechanism? = nil,
         only: Int? = nil, excluding excluded: EndpointSet = EndpointSet(),
         preferring preferred: EndpointSet? = nil,
         check: CallCheck? = nil,
-        operation: ([ObjectReference]) -> Operation
-    ) throws(Refusal) -> Performed {
-        finishLogout()
-        var needs = RouteRequirements(
-            view: view, sources: sources, mechanism: mechanism, only: only, excluded: excluded
-        )
-        var deadline: Instant?
-        while true {
-            var eligible = try eligibleRoutes(&needs)
-            let view = needs.view
-            let chosen: CallCheck
-            if let check {
-                chosen = check
-            } else {
-                chosen = try self.check(
-                    for: operation(ObjectReference.placeholders(sources.count)), sources, among: &eligible,
-                    session: session, in: view)
-            }
-            let placed = view.placed(sources)
-            // A preference for many routes is narrowed to those that have the keys.
-            let nearest = preferred.map { placed.intersection($0).isEmpty ? $0 : placed.intersection($0) }
-            var journey = Journey(
-                library: self, session: session, view: view, sources: sources, eligible: eligible,
-                placed: nearest ?? placed, isBound: only != nil, check: chosen, deadline: deadline)
-            defer { journey.end() }
-            if let done = try journey.run(operation, unless: { needs.advance(to: directories.view()) }) {
-                reportIfDue(to: done.endpoint, of: view)
-                return done
-            }
-            deadline = journey.deadline
+        operation: @escaping ([ObjectReference]) -> Operation
+    ) throws(Refusal) -> CompletedCall {
+        let allowed = (only.map { EndpointSet($0) } ?? .all).subtracting(excluded)
+        return try perform(
+            ProviderCall(
+                session: session, view: view, keys: sources, mechanism: mechanism, allowed: allowed,
+                preferred: preferred, retry: only == nil ? .freely : .oncePerRoute, check: check), operation)
+    }
+
+    func admit(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) throws(Refusal) {
+        do throws(CallError) { try prove(receipt, on: route, of: view) } catch {
+            throw Refusal(error, in: view)
         }
     }
 
-    /// An application that was idle may have missed that an HSM has returned, so it asks before it reports an outage.
-    private func eligibleRoutes(_ needs: inout RouteRequirements) throws(Refusal) -> EndpointSet {
-        do throws(Refusal) {
-            return try needs.offer()
-        } catch {
-            guard error == .device else { throw error }
-            if !needs.advance(to: directories.view()) {
-                guard needs.allowsEveryRoute else { throw error }
-                _ = directorySource.synchronize(until: clock.now() + needs.view.router.settings.deadline)
-                guard needs.advance(to: directories.view()) else { throw error }
-            }
-            return try needs.offer()
-        }
+    func samples(_ sources: [KeySource], hasSecond: Bool, in view: DirectoryView) throws(Refusal) -> Bool {
+        do throws(CallError) {
+            return try checkSelector.check(
+                for: CheckSubject(nil, keys: .ordinary), among: hasSecond ? view.usable : EndpointSet(),
+                of: view.table, settings: view.directory.resultChecks,
+                maySample: { sources.allSatisfy { $0.isSameOnEveryHSM } }
+            ).rule.compares
+        } catch { throw Refusal(error, in: view) }
+    }
+
+    /// Rejects a sampled result that no second HSM has confirmed, if none could decrypt the package of its key. A fault
+    /// that damages packages would otherwise prevent its own detection.
+    func admitUnconfirmed(
+        _ sources: [KeySource], _ receipt: [UInt8], from route: Int, of view: DirectoryView
+    ) throws(Refusal) {
+        guard sources.contains(where: { $0.isPackageDisputed }) else { return }
+        report(dispute: [(route, receipt)], of: view)
+        throw .device
     }
 
     /// Sends a request to one endpoint and waits, without a second try. Used for what prepares an operation.
@@ -133,7 +95,7 @@ extension Library {
 
     /// Waits for the first reply. While it is late, further nodes are connected, so that a failover finds them ready.
     func wait(
-        for pending: [any PendingReply], nanoseconds: Int64, unless hasBetterRoute: () -> Bool = { false }
+        for pending: [any PendingReply], nanoseconds: Int64, unless hasBetterRoute: () -> Bool
     )
         -> (position: Int, answer: HostAnswer)?
     {
@@ -164,12 +126,52 @@ extension Library {
         return reply.map { CK_RV(clamping: $0.returnValue) == CKR_OK } ?? false
     }
 
-    /// Remembers that an endpoint holds something of a session.
-    func noteTouch(_ endpoint: Int, of view: DirectoryView, by session: UInt64) {
-        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
-        _ = sessions[session]?.touched.withLock { $0.insert(view.endpoints[endpoint].name) }
+    /// Records the object that a successful reply names.
+    func record(_ reply: OperationReply, as object: SessionObject, on endpoint: Int, of view: DirectoryView)
+        throws(Refusal)
+    {
+        guard let reference = reply.body.objects.first else { throw .device }
+        object.place(reference, on: view.endpoints[endpoint])
+        object.isPackageDisputed.store(false, ordering: .relaxed)
     }
 
+    /// Places a key on one token host and waits for that, for requests that are not routed.
+    func reference(
+        to source: KeySource, on endpoint: Int, of view: DirectoryView, until end: Int64
+    ) throws(Refusal) -> ObjectReference {
+        var mayLogIn = true
+        while true {
+            switch placement(of: [source], on: endpoint, of: view) {
+            case .impossible: throw .keyHandle
+            case .complete(let references): return references[0]
+            case .missing(let object, let operation):
+                let reply = try exchange(
+                    operation, session: object.owner, with: endpoint, of: view, until: end)
+                // An older token host cannot decode the request.
+                guard reply.number != 0 else { throw .unsupported }
+                switch CK_RV(clamping: reply.returnValue) {
+                case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
+                case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
+                    mayLogIn = false
+                // An HSM has already accepted the wrapped key.
+                case _ where reply.origin == .module && CKR.blamesInput(reply.returnValue):
+                    throw .disputedInput
+                default:
+                    var refusal = Refusal(reply)
+                    refusal.concernsOneHSM = object.localRejection(in: reply) != nil
+                    throw refusal
+                }
+            }
+        }
+    }
+
+    func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
+        throws(Refusal) -> Bool
+    {
+        do throws(CallError) {
+            return try compare(key, among: &eligible, for: ProviderCall(session: session, view: view))
+        } catch { throw Refusal(error, in: view) }
+    }
     func encode(
         _ operation: Operation, number: UInt64, session: UInt64, nanoseconds: Int64,
         check: OperationRequest.CheckRole? = nil
@@ -188,78 +190,28 @@ extension Library {
 }
 
 extension DirectoryView {
-    /// The endpoints on which all session objects among the keys stand already; none when there are no
-    /// session objects.
-    func placed(_ sources: [KeySource]) -> EndpointSet {
-        var placed: EndpointSet?
-        for source in sources {
-            guard case .session(let object) = source else { continue }
-            let names = object.placements.withLock { $0 }
-            var here = EndpointSet()
-            for position in usable where names[endpoints[position].name] != nil { here.insert(position) }
-            placed = placed?.intersection(here) ?? here
-        }
-        return placed ?? EndpointSet()
-    }
-
-    /// The endpoints on which a key exists or can be created.
-    /// - Parameter candidates: Where a session key may be created; nil for the routes in service.
-    func able(_ source: KeySource, among candidates: EndpointSet? = nil) -> EndpointSet {
-        switch source {
-        case .token(let number): return holders(of: number)
-        case .session(let object):
-            let recipe = object.recipe.withLock { $0 }
-            var able = EndpointSet()
-            if case .generated = recipe {
-            } else {
-                able = (candidates ?? usable).subtracting(routes(lackingKeyTypeOf: recipe.template))
-                if let mechanism = recipe.mechanism {
-                    able = able.intersection(endpoints(for: mechanism))
-                }
-                for source in recipe.sources {
-                    able = able.intersection(self.able(source, among: candidates))
-                }
-            }
-            let placed = object.placements.withLock { $0 }
-            for position in usable where placed[endpoints[position].name] != nil { able.insert(position) }
-            return able
-        }
+    var failureTables: [FailureTable] { table.failureTables }
+    var sampleRule: ResultVote.Rule { ResultVote.Rule(forSample: directory.resultChecks ?? .standard) }
+    func able(_ source: KeySource) -> EndpointSet { holders(of: [source]) }
+    func endpoints(for call: FlatMechanism) -> EndpointSet {
+        isRedefined(call) ? EndpointSet() : endpoints(with: call.mechanism.type)
     }
 }
 
-extension WireMechanism {
-    /// CKM_DSA_PARAMETER_GEN and the like: what they generate is no key.
-    var givesParameters: Bool { (CKM.DSA_PARAMETER_GEN...CKM.DSA_FIPS_G_GEN).contains(type) }
-}
+extension CompletedCall { var endpoint: Int { route } }
 
-extension Operation {
-    /// It looks for prime numbers, which takes as long as chance wants: of pairs for RSA, DSA and DH, and of their
-    /// parameters.
-    var takesLong: Bool {
-        switch self {
-        case .generateKeyPair(let mechanism, _, _):
-            [CKM.RSA_PKCS_KEY_PAIR_GEN, CKM.DSA_KEY_PAIR_GEN, CKM.DH_PKCS_KEY_PAIR_GEN].contains(
-                mechanism.type)
-        case .generateKey(let mechanism, _): mechanism.givesParameters
-        case .generatePackaged(let generation, _): generation.operation.takesLong
-        default: false
-        }
+extension CallCheck {
+    init(
+        role: OperationRequest.CheckRole? = nil, isOptional: Bool, isConfirmation: Bool = false,
+        isRequired: Bool = false, type: CallType = CallType()
+    ) {
+        self.init(role: role, isConfirmation: isConfirmation && !isRequired)
+        (self.isOptional, self.type) = (isOptional, type)
     }
 
-    /// The most bytes of the reply that is expected; one that is longer is rare and may be refused on the
-    /// way.
-    var replyEstimate: Int {
-        let most = 1_024 + 16_384
-        return switch self {
-        case .data(.encrypt, _, _, let input, _), .data(.decrypt, _, _, let input, _): most + input.count
-        case .streamUpdate(_, let piece): most + piece.count
-        case .randomBytes(let count): most + Int(count)
-        case .getAttributes, .streamEnd: most + OperationLimits.endBytes
-        case .generatePackaged, .setAttributes: most + OperationLimits.packageBytes
-        case .sealData(let bytes), .openData(let bytes): most + bytes.count
-        case .listObjects, .listPublicObjects: most + ObjectListHeader.pageBytes
-        case .streamRest: most + OperationLimits.dataBytes
-        default: most
-        }
+    init(rule: ResultVote.Rule, role: OperationRequest.CheckRole, canProveFault: Bool, mayBeRandomized: Bool)
+    {
+        self.init(rule: rule, role: role)
+        (self.canProveFault, self.mayBeRandomized) = (canProveFault, mayBeRandomized)
     }
 }

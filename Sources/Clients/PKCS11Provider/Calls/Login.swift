@@ -92,9 +92,9 @@ extension Library {
                 CKR_PIN_INCORRECT,
                 "the PIN must have the form USER:PASSWORD, unless provider.conf names a default-user")
         }
-        let number = requestNumbers.add(1, ordering: .relaxed).oldValue
+        let number = nextRequestNumber()
         // Many may log in at once, as after a restart, and hashing takes its time.
-        let deadline = max(view.directory.deadlineMilliseconds, ProviderLimits.loginMilliseconds)
+        let deadline = max(view.directory.deadlineMilliseconds, UInt32(CallLimits.login.wholeMilliseconds))
         let encoded = try? OperationRequest(
             number: number, session: 0, deadlineMilliseconds: deadline, slot: slot,
             operation: .logIn(user: credential.user, password: credential.password)
@@ -117,7 +117,7 @@ extension Library {
             throw .device
         }
         if let route = view.router.nearest(view.usable).first(where: { _ in true }) {
-            reportIfDue(to: route, of: view)
+            reportIfDue(to: route, of: view, at: clock.now())
         }
     }
 
@@ -168,7 +168,7 @@ extension Library {
                 return verdict
             }
             guard clock.now().nanoseconds < end else { return CKR_DEVICE_ERROR }
-            clock.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
+            clock.sleep(nanoseconds: 10 * CallLimits.pollPause.lowerBound.wholeNanoseconds)
         }
     }
 
@@ -212,6 +212,19 @@ extension Library {
         if !pending.isEmpty, !hasAccepted { other = other ?? CKR_DEVICE_ERROR }
         for one in pending { transport.abandon(one) }
         return hasAccepted ? CKR_OK : other
+    }
+
+    /// Waits for the first reply. While it is late, further nodes are connected, so that a failover finds them ready.
+    func wait(for pending: [any PendingReply], nanoseconds: Int64) -> (position: Int, answer: HostAnswer)? {
+        let end = clock.now().nanoseconds + nanoseconds
+        var slice = min(nanoseconds, ProviderLimits.lateAfter.wholeNanoseconds)
+        while true {
+            if let result = transport.wait(for: pending, nanoseconds: slice) { return result }
+            guard clock.now().nanoseconds < end else { return nil }
+            transport.connectToAllNodes()
+            slice = max(
+                1, min(end - clock.now().nanoseconds, ProviderLimits.reviewInterval.wholeNanoseconds))
+        }
     }
 
     /// Sends the request over those of the routes that can be reached.

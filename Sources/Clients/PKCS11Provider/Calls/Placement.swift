@@ -1,5 +1,5 @@
-internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -12,17 +12,17 @@ enum Placement {
     case complete([ObjectReference])
     /// The next object to create, and the operation that does it.
     case missing(SessionObject, Operation)
+    /// A key does not exist there, and cannot be created.
+    case impossible
 }
 
 extension Library {
-    func placement(of sources: [KeySource], on endpoint: Int, of view: DirectoryView) throws(Refusal)
-        -> Placement
-    {
+    func placement(of sources: [KeySource], on endpoint: Int, of view: DirectoryView) -> Placement {
         var references: [ObjectReference] = []
         for source in sources {
             switch source {
             case .token(let number):
-                guard let reference = view.reference(to: number, on: endpoint) else { throw .keyHandle }
+                guard let reference = view.reference(to: number, on: endpoint) else { return .impossible }
                 references.append(reference)
             case .session(let object):
                 let name = view.endpoints[endpoint].name
@@ -31,9 +31,9 @@ extension Library {
                     continue
                 }
                 let recipe = object.recipe.withLock { $0 }
-                let inputs = try placement(of: recipe.sources, on: endpoint, of: view)
+                let inputs = placement(of: recipe.sources, on: endpoint, of: view)
                 guard case .complete(let known) = inputs else { return inputs }
-                guard let operation = recipe.operation(known) else { throw .keyHandle }
+                guard let operation = recipe.operation(known) else { return .impossible }
                 readKeys.noteUse(of: object)
                 noteTouch(endpoint, of: view, by: object.owner)
                 return .missing(object, operation)
@@ -42,45 +42,57 @@ extension Library {
         return .complete(references)
     }
 
-    /// Records the object that a successful reply names.
-    func record(_ reply: OperationReply, as object: SessionObject, on endpoint: Int, of view: DirectoryView)
-        throws(Refusal)
-    {
-        guard let reference = reply.body.objects.first else { throw .device }
-        object.place(reference, on: view.endpoints[endpoint])
-        object.isPackageDisputed.store(false, ordering: .relaxed)
+    /// Remembers that an endpoint holds something of a session.
+    func noteTouch(_ endpoint: Int, of view: DirectoryView, by session: UInt64) {
+        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
+        _ = sessions[session]?.touched.withLock { $0.insert(view.endpoints[endpoint].name) }
+    }
+}
+
+extension DirectoryView {
+    /// The endpoints on which all session objects among the keys stand already; none when there are no
+    /// session objects.
+    func placed(_ sources: [KeySource]) -> EndpointSet {
+        var placed: EndpointSet?
+        for source in sources {
+            guard case .session(let object) = source else { continue }
+            let names = object.placements.withLock { $0 }
+            var here = EndpointSet()
+            for position in usable where names[endpoints[position].name] != nil { here.insert(position) }
+            placed = placed?.intersection(here) ?? here
+        }
+        return placed ?? EndpointSet()
     }
 
-    /// Places a key on one token host and waits for that, for requests that are not routed.
-    func reference(
-        to source: KeySource, on endpoint: Int, of view: DirectoryView, until end: Int64
-    ) throws(Refusal) -> ObjectReference {
-        var mayLogIn = true
-        while true {
-            switch try placement(of: [source], on: endpoint, of: view) {
-            case .complete(let references): return references[0]
-            case .missing(let object, let operation):
-                let reply = try exchange(
-                    operation, session: object.owner, with: endpoint, of: view, until: end)
-                // An older token host cannot decode the request.
-                guard reply.number != 0 else { throw .unsupported }
-                switch CK_RV(clamping: reply.returnValue) {
-                case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
-                case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
-                    mayLogIn = false
-                // An HSM has already accepted the wrapped key.
-                case _ where reply.isModuleRejection: throw .disputedInput
-                default:
-                    var refusal = Refusal(reply)
-                    refusal.concernsOneHSM = object.localRefusal(in: reply) != nil
-                    throw refusal
-                }
+    /// The routes that have all of these keys or can create them, in service or not.
+    func holders(of keys: [KeySource]) -> EndpointSet {
+        keys.reduce(.all) { $0.intersection(holders(of: $1)) }
+    }
+
+    private func holders(of key: KeySource) -> EndpointSet {
+        switch key {
+        case .token(let number): return holders(of: number)
+        case .session(let object):
+            let recipe: Recipe = object.recipe.withLock { $0 }
+            if case .generated = recipe { return placed([key]) }
+            var creators: EndpointSet = holders(of: recipe.sources)
+                .subtracting(routes(lackingKeyTypeOf: recipe.template))
+            if let mechanism = recipe.mechanism {
+                creators = creators.intersection(
+                    isRedefined(mechanism) ? EndpointSet() : table.routes(offering: mechanism.mechanism.type))
             }
+            return usable.subtracting(creators).isEmpty ? creators : creators.union(placed([key]))
         }
     }
 }
 
-extension OperationReply {
-    /// Whether the HSM calls some input invalid.
-    var isModuleRejection: Bool { origin == .module && CKR.blamesInput(returnValue) }
+extension KeySource {
+    /// Makes the next request to this token host create the key again, together with the keys that it comes from.
+    func forget(on endpoint: Endpoint) {
+        guard case .session(let object) = self else { return }
+        // Only the link may have failed, so the last copy of a key that cannot be recreated is kept.
+        let isReplaceable: Bool = object.canBeRemade
+        object.placements.withLock { if isReplaceable || $0.count > 1 { $0[endpoint.name] = nil } }
+        for source in object.recipe.withLock({ $0.sources }) { source.forget(on: endpoint) }
+    }
 }

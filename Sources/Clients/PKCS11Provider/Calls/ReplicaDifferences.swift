@@ -9,14 +9,6 @@ internal import Synchronization
 // cluster key's owner still hold, because every token host checks them before it calls the HSM. Only the HSM checks
 // those of a session key, and some HSMs check less than others, so a refusal that they may have caused is final.
 
-/// Why one HSM has refused a request that another may carry out.
-enum LocalRefusal {
-    /// The application would get the same error from this HSM alone.
-    case policy
-    /// The replica is probably not extractable, which is the cluster's choice. The error counts only if all agree.
-    case replica
-}
-
 /// What a request does with its keys.
 struct KeyUse {
     /// How HSMs reject the attributes of a derived key.
@@ -46,7 +38,7 @@ struct KeyUse {
     }
 
     /// Nil unless another HSM may carry out the request that has caused this reply.
-    func localRefusal(in reply: OperationReply, with keys: [KeySource]) -> LocalRefusal? {
+    func localRejection(in reply: OperationReply, with keys: [KeySource]) -> LocalRejection? {
         guard reply.origin == .module, !reply.isInferred else { return nil }
         // A mechanism is listed with the functions of all HSMs, and not each has C_SignRecover, for example.
         if reply.returnValue == CKR.FUNCTION_NOT_SUPPORTED { return .policy }
@@ -75,10 +67,10 @@ struct KeyUse {
 
 extension SessionObject {
     /// Nil unless another HSM may create the object after this reply.
-    func localRefusal(in reply: OperationReply) -> LocalRefusal? {
+    func localRejection(in reply: OperationReply) -> LocalRejection? {
         let recipe = recipe.withLock { $0 }
         return recipe.operation(ObjectReference.placeholders(2)).flatMap(KeyUse.init)?
-            .localRefusal(in: reply, with: recipe.sources)
+            .localRejection(in: reply, with: recipe.sources)
     }
 }
 

@@ -4,27 +4,7 @@ internal import Failover
 internal import OperationWire
 internal import Synchronization
 
-// Decides which calls go to a second HSM, and tells the token hosts what the comparison has shown.
-
-/// How the result of one call is checked.
-struct CallCheck {
-    var rule = ResultVote.Rule.first
-    /// The role of a request that goes to one HSM, because its result is checked in another way.
-    var role: OperationRequest.CheckRole?
-    /// The caller can do without this call, and waits only briefly.
-    var isOptional = false
-    /// The call confirms another, whose result may be used alone only if no HSM for this one is present.
-    var isConfirmation = false
-    /// That result may not be used alone at all.
-    var isRequired = false
-    /// If an HSM refuses the call, the caller would rather compare another one than use a single result.
-    var hasAlternative = false
-    var type = CallType()
-    var valueForBadInput: UInt64?
-    var isOfDESKey = false
-    var canProveFault = true
-    var mayBeRandomized = false
-}
+// Describes an application's keys to `CheckSelector`, compares session keys, and returns receipts to token hosts.
 
 extension DirectoryView {
     /// The rule for results of master keys.
@@ -32,13 +12,9 @@ extension DirectoryView {
         ResultVote.Rule(forMasterKeys: directory.resultChecks?.masterKeys ?? .off)
     }
 
-    /// The rule for sampled results of other keys.
-    var sampleRule: ResultVote.Rule { ResultVote.Rule(forSample: directory.resultChecks ?? .standard) }
-
-    /// Whether a call to the last of several HSMs asks for its proof in a second request, as if another HSM had just
-    /// failed. Behind a long queue, result and proof would not both fit into one deadline.
-    fileprivate func provesSeparately(on routes: EndpointSet) -> Bool {
-        masterKeyRule == .compared && directory.endpoints.count > 1 && router.isSaturated(routes)
+    /// Whether results of one of these keys are checked as those of a master key.
+    func checksMasterKey(_ keys: [KeySource]) -> Bool {
+        masterKeyRule != .first && masterKey(behind: keys) != nil
     }
 
     /// Whether a key is a master key, or a secret key that comes from one.
@@ -61,9 +37,20 @@ extension DirectoryView {
         }
     }
 
+    /// The type under which the errors and the absence of HSMs are recorded for a call.
+    func type(of call: Call, with keys: [KeySource]) -> CallType {
+        let check: CallCheck = call.check
+        guard check.rule.compares || check.role != nil else { return check.type }
+        var type: CallType =
+            keys.lazy.compactMap { self.failingCreation(of: $0, among: call.eligible) }.first
+            ?? check.type.with(key: masterKey(behind: keys))
+        type.hasInvalidInput = check.type.hasInvalidInput
+        return type
+    }
+
     /// The type of call with which an HSM keeps failing to create this session key, as when it is full. Uses of the key
     /// count under that type, so that each of them is not refused for as long again.
-    func failingCreation(of source: KeySource, among eligible: EndpointSet) -> CallType? {
+    private func failingCreation(of source: KeySource, among eligible: EndpointSet) -> CallType? {
         guard case .session(let object) = source,
             let mechanism = object.recipe.withLock({ $0.mechanism?.mechanism.type })
         else { return nil }
@@ -91,96 +78,63 @@ extension SessionObject {
 }
 
 extension Library {
-    /// Chooses the check for an operation. If its output cannot be compared, this confirms its keys instead, and
-    /// narrows `eligible` to the routes that have them.
-    func check(
-        for operation: Operation, _ sources: [KeySource], among eligible: inout EndpointSet, session: UInt64,
-        in view: DirectoryView
-    ) throws(Refusal) -> CallCheck {
-        var check = CallCheck(type: CallType(operation), valueForBadInput: operation.valueForBadInput)
-        check.canProveFault = operation.canProveFault(with: sources)
-        check.mayBeRandomized = operation.mayBeRandomized
-        guard view.directory.resultChecks != nil, let key = sources.first else { return check }
-        let hasSecond = view.router.deviceCount(eligible) > 1
-        var isComparable = operation.isComparable
+    /// Sets the call's check. If its output cannot be compared, this compares its keys instead, and limits the call to
+    /// the routes that agree on them.
+    func chooseCheck(
+        of routed: inout Call, for subject: (operation: Operation, keys: [KeySource]), in call: ProviderCall
+    ) throws(CallError) {
+        let (operation, keys, view): (Operation, [KeySource], DirectoryView) = (
+            subject.operation, subject.keys, call.view
+        )
+        var described: CheckSubject = CheckSubject(operation, keys: keys.isEmpty ? .none : .ordinary)
+        if view.masterKey(behind: keys) != nil {
+            described.keys =
+                !view.comesFromMasterKey(keys[0])
+                ? .otherFromMaster : keys[0].isSessionKey ? .derived : .master
+        }
         // Tokens encode private keys differently.
-        if case .wrap = operation, !view.isSecretKey(sources[1]) { isComparable = false }
-        switch (operation, key) {
-        case (.deriveValue(_, _, let template), _): check.isOfDESKey = template.desKeyType != nil
-        case (.getAttributes, .session(let object)):
-            check.isOfDESKey = object.originalTemplate.desKeyType != nil
-        default: break
+        if case .wrap = operation, !view.isSecretKey(keys[1]) { described.isComparable = false }
+        routed.check = try checkSelector.check(
+            for: described, among: routed.eligible, of: view.table, settings: view.directory.resultChecks,
+            maySample: { keys.allSatisfy { $0.isSameOnEveryHSM } })
+        if keys.contains(where: { $0.isSessionKey }) {
+            routed.check.canProveFault = operation.canProveFault(with: keys)
         }
-        guard view.masterKeyRule != .first, sources.contains(where: view.comesFromMasterKey) else {
-            if operation.removesPadding {
-                if hasSecond { check.rule = .paired }
-            } else if isComparable, operation.givesResult,
-                try samples(sources, hasSecond: hasSecond, in: view)
-            {
-                check.rule = view.sampleRule
-            }
-            return check
+        guard routed.check.comparesKeys else { return }
+        routed.check.role = .original
+        for key in keys where view.comesFromMasterKey(key) {
+            if key.isSessionKey, try compare(key, among: &routed.eligible, for: call) { continue }
+            // The token host proves the master key, and counts the result as unchecked.
+            routed.check.role = nil
         }
-        if isComparable, hasSecond || view.provesSeparately(on: eligible) {
-            check.rule = view.masterKeyRule
-        } else if view.comesFromMasterKey(key), isComparable || !key.isSessionKey {
-            // The token host counts the result as unchecked.
-            guard view.masterKeyRule != .required || !isComparable && !operation.givesResult else {
-                throw .unconfirmed
-            }
-        } else if operation.givesResult || operation.startsDataFunction {
-            check.role = .original
-            for source in sources where view.comesFromMasterKey(source) {
-                if source.isSessionKey, try confirm(source, among: &eligible, session: session, in: view) {
-                    continue
-                }
-                // The token host proves the master key, and counts the result as unchecked.
-                check.role = nil
-            }
-        }
-        return check
-    }
-
-    /// Counts a computation that needs no check, and returns whether it is compared as part of the sample.
-    /// - Parameter hasSecond: Whether two HSMs can compute it.
-    func samples(_ sources: [KeySource], hasSecond: Bool, in view: DirectoryView) throws(Refusal) -> Bool {
-        guard hasSecond || view.sampleRule == .required,
-            view.directory.resultChecks?.samples(call: sampledCalls.add(1, ordering: .relaxed).newValue)
-                == true,
-            sources.allSatisfy({ $0.isSameOnEveryHSM })
-        else { return false }
-        guard hasSecond else { throw .unconfirmed }
-        return true
     }
 
     /// Compares a session key between HSMs, and narrows `eligible` to the routes that agree.
     /// - Returns: False if `eligible` still includes an HSM on which the key is neither compared nor proved.
-    func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
-        throws(Refusal) -> Bool
+    func compare(_ key: KeySource, among eligible: inout EndpointSet, for use: ProviderCall) throws(CallError)
+        -> Bool
     {
+        let view: DirectoryView = use.view
         /// Nil if too many HSMs refuse, as for a key that is too short or whose template does not allow it.
-        func fingerprint(isAlternative: Bool = false, hasAlternative: Bool = false) throws(Refusal)
-            -> Performed?
+        func fingerprint(isAlternative: Bool = false, hasAlternative: Bool = false) throws(CallError)
+            -> CompletedCall?
         {
-            let operation: Operation = .fingerprint(
-                ObjectReference.placeholders(1)[0], isAlternative: isAlternative)
-            let check: CallCheck = CallCheck(
-                rule: view.masterKeyRule, hasAlternative: hasAlternative,
-                canProveFault: operation.canProveFault(with: [key]))
-            do throws(Refusal) {
-                return try perform(
-                    session: session, in: view, sources: [key], preferring: eligible, check: check
-                ) {
-                    .fingerprint($0[0], isAlternative: isAlternative)
-                }
+            var plan: SingleRequest = SingleRequest { .fingerprint($0[0], isAlternative: isAlternative) }
+            var call: ProviderCall = ProviderCall(
+                session: use.session, view: view, keys: [key],
+                preferred: eligible.intersection(use.preferred ?? .all))
+            var check: CallCheck = CallCheck(rule: view.masterKeyRule)
+            check.hasAlternative = hasAlternative
+            check.canProveFault = plan.subject(of: call).operation.canProveFault(with: [key])
+            call.check = check
+            do throws(CallError) {
+                return try run(&call, &plan)
             } catch {
-                guard error.isUnconfirmed || error.code != CKR_DEVICE_ERROR && error != .busy else {
-                    throw error
-                }
+                guard error.failure == .unconfirmed || error.isAboutRequest else { throw error }
                 return nil
             }
         }
-        var done: Performed?
+        var done: CompletedCall?
         if view.router.deviceCount(eligible) > 1 {
             done = try fingerprint(hasAlternative: true)
             if done == nil { done = try fingerprint(isAlternative: true) }
@@ -188,14 +142,14 @@ extension Library {
         // As a last resort, one HSM's fingerprint passes the checks of any unchecked result.
         if done == nil { done = try fingerprint() }
         guard let done else {
-            guard view.masterKeyRule != .required else { throw .unconfirmed }
+            guard view.masterKeyRule != .required else { throw CallError(.unconfirmed) }
             return false
         }
         guard !done.confirmedBy.isEmpty else {
-            return eligible.subtracting(view.router.device(at: done.endpoint)).isEmpty
+            return eligible.subtracting(view.router.device(at: done.route)).isEmpty
         }
         eligible = eligible.intersection(done.confirmedBy)
-        guard !eligible.isEmpty else { throw .device }
+        guard !eligible.isEmpty else { throw CallError(.noEndpoint) }
         return true
     }
 
@@ -203,36 +157,23 @@ extension Library {
     func report(dispute receipts: [(route: Int, receipt: [UInt8])], of view: DirectoryView) {
         Notice.disagreement(at: clock.now())
         for (route, receipt) in receipts where !receipt.isEmpty {
-            _ = try? exchange(
-                .reportResult(receipt: receipt, isDisputed: true), session: 0, with: route, of: view,
-                until: clock.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
+            let call: ProviderCall = ProviderCall(view: view)
+                .bound(to: route, within: view.router.settings.hedgeAfter, from: clock.now())
+            _ = try? perform(call) { _ in .reportResult(receipt: receipt, isDisputed: true) }
         }
-    }
-
-    /// Rejects a sampled result that no second HSM has confirmed, if none could decrypt the package of its key. A fault
-    /// that damages packages would otherwise prevent its own detection.
-    func admitUnconfirmed(
-        _ sources: [KeySource], _ receipt: [UInt8], from route: Int, of view: DirectoryView
-    ) throws(Refusal) {
-        guard sources.contains(where: { $0.isPackageDisputed }) else { return }
-        report(dispute: [(route, receipt)], of: view)
-        throw .device
     }
 
     /// Has the token host count an unchecked master key result and check its replica. Throws unless it has done so.
-    func admit(unchecked receipt: [UInt8], on route: Int, of view: DirectoryView) throws(Refusal) {
+    func prove(_ receipt: [UInt8], on route: Int, of view: DirectoryView) throws(CallError) {
         guard !receipt.isEmpty else { return }
-        var reply: OperationReply?
-        for _ in 0..<OperationReply.proofDeadlines {
-            reply = try? exchange(
-                .reportResult(receipt: receipt, isDisputed: false), session: 0, with: route, of: view,
-                until: clock.now().nanoseconds + view.router.settings.deadline.wholeNanoseconds)
-            guard reply?.isPendingProof == true else { break }
-        }
-        if let reply, reply.returnValue == CKR.DEVICE_ERROR, reply.reason != nil { throw Refusal(reply) }
-        guard reply?.returnValue == CKR.OK else {
-            throw Refusal(
-                CKR_DEVICE_ERROR, "the only available HSM was lost before it had checked the master key")
+        let call: ProviderCall = ProviderCall(view: view)
+            .bound(to: route, within: view.router.settings.deadline, from: clock.now())
+        do throws(Refusal) {
+            try perform(call) { _ in .reportResult(receipt: receipt, isDisputed: false) }
+        } catch {
+            let reply: ErrorReply? = error.cause?.reply
+            let isVerdict: Bool = reply?.returnValue == CKR.DEVICE_ERROR && reply?.reason != nil
+            throw CallError(.unproved, reply: isVerdict ? reply : nil)
         }
     }
 }
@@ -249,7 +190,7 @@ extension KeySource {
     }
 
     /// False if correct HSMs may give a session key different values.
-    fileprivate var isSameOnEveryHSM: Bool {
+    var isSameOnEveryHSM: Bool {
         guard case .session(let object) = self else { return true }
         let recipe = object.recipe.withLock { $0 }
         if recipe.mechanism != nil, let creation = recipe.operation(ObjectReference.placeholders(2)),
@@ -260,14 +201,14 @@ extension KeySource {
         return recipe.sources.allSatisfy { $0.isSameOnEveryHSM }
     }
 
-    fileprivate var isPackageDisputed: Bool {
+    var isPackageDisputed: Bool {
         guard case .session(let object) = self else { return false }
         return object.isPackageDisputed.load(ordering: .relaxed)
             || object.recipe.withLock { $0.sources }.contains { $0.isPackageDisputed }
     }
 
     /// Nil unless this is a DES key that each HSM computes for itself.
-    fileprivate var desKeyType: UInt64? {
+    var desKeyType: UInt64? {
         guard case .session(let object) = self else { return nil }
         return object.originalTemplate.desKeyType
     }

@@ -62,10 +62,12 @@ extension Library {
         until end: Instant
     ) throws(HostUnreachable) -> any PendingReply {
         let now = clock.now()
-        let number = requestNumbers.add(1, ordering: .relaxed).oldValue
+        let number = nextRequestNumber()
         guard
-            let bytes = try? encode(
-                operation, number: number, session: session, nanoseconds: (end - now).wholeNanoseconds)
+            let bytes = try? OperationRequest(
+                number: number, session: session, deadlineMilliseconds: now.milliseconds(until: end),
+                operation: operation
+            ).encode()
         else { throw HostUnreachable() }
         return try transport.begin(
             bytes, over: view.routes[endpoint], replyBytes: 1_024, connectBy: now, deadline: end)

@@ -44,8 +44,6 @@ final class DirectoryView: Sendable {
     let usable: EndpointSet
     /// When somebody last looked how the hosts are, in nanoseconds of the network's clock.
     let attendedAt = Atomic<Int64>(.min)
-    /// How each endpoint's driver is to be understood.
-    let failureTables: [FailureTable]
     /// The numbers of the keys whose results are compared.
     let masterKeys: Set<UInt64>
     let layouts: MechanismLayouts
@@ -55,12 +53,10 @@ final class DirectoryView: Sendable {
     private let byLabel: [[UInt8]: [Int]]
     private let byIdentifier: [[UInt8]: [Int]]
     private let mechanisms: [UInt64: MechanismDescription]
-    /// Who has a mechanism that not all have.
-    private let offering: [UInt64: EndpointSet]
 
     init(
         _ directory: Directory, table: RouteTable, endpoints: [Endpoint], routes: [any HostRoute],
-        failures: [String: String], listing: ObjectListing
+        listing: ObjectListing
     ) {
         self.listing = listing
         self.directory = directory
@@ -69,13 +65,6 @@ final class DirectoryView: Sendable {
         self.routes = routes
         router = table.router
         usable = table.inService
-        let byEndpoint: [FailureTable] = directory.endpoints.map { entry in
-            let agreed = try? FailureTable(vendor: entry.failureVendor, overrides: entry.failureOverrides)
-            let table = agreed ?? .standard
-            // What this machine says wins.
-            return (try? table.overridden(by: failures[entry.failureVendor] ?? "")) ?? table
-        }
-        failureTables = table.routes.map { byEndpoint[$0.endpoint] }
         var byNumber: [UInt64: Int] = [:]
         var holders: [EndpointSet] = []
         holders.reserveCapacity(directory.keys.count)
@@ -98,13 +87,6 @@ final class DirectoryView: Sendable {
         }
         self.mechanisms = mechanisms
         layouts = MechanismLayouts(directory)
-        var offering: [UInt64: EndpointSet] = [:]
-        for offer in directory.offers where offering[offer.mechanism.type] == nil {
-            offering[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {
-                $0.union(table.routes(to: $1))
-            }
-        }
-        self.offering = offering
     }
 
     func key(number: UInt64) -> Directory.Key? { byNumber[number].map { directory.keys[$0] } }
@@ -113,7 +95,7 @@ final class DirectoryView: Sendable {
     func mechanism(_ type: UInt64) -> MechanismDescription? { mechanisms[type] }
 
     /// The endpoints that have a mechanism.
-    func endpoints(with mechanism: UInt64) -> EndpointSet { offering[mechanism] ?? .all }
+    func endpoints(with mechanism: UInt64) -> EndpointSet { table.routes(offering: mechanism) }
 
     /// The endpoints with a verified replica of a key.
     func holders(of number: UInt64) -> EndpointSet { byNumber[number].map { holders[$0] } ?? EndpointSet() }
@@ -249,7 +231,7 @@ final class DirectoryKeeper: Sendable {
             let listing = addObjects(to: &directory, &state)
             let table = RouteTable(
                 directory, localNode: directorySource.localNode, seed: seed, processors: Processors.count,
-                after: state.view?.table)
+                after: state.view?.table, overrides: settings.failures)
             let endpoints = table.routes.map { route in
                 let name = route.name.description
                 if let known = state.endpoints[name] { return known }
@@ -260,7 +242,7 @@ final class DirectoryKeeper: Sendable {
             let view = DirectoryView(
                 directory, table: table, endpoints: endpoints,
                 routes: table.routes.map { transport.route($0, to: directory.endpoints[$0.endpoint]) },
-                failures: settings.failures, listing: listing)
+                listing: listing)
             state.view = view
             state.epoch = epoch
             publish(view)

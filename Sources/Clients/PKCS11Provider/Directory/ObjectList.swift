@@ -85,7 +85,9 @@ extension Library {
                 let done = try perform(
                     session: 0, in: view, sources: [], only: host, excluding: behind,
                     check: CallCheck(isOptional: !behind.isEmpty && host == nil)
-                ) { _ in isPublic ? .listPublicObjects(slot: slot, page: page) : .listObjects(page: page) }
+                ) { [slot] _ in
+                    isPublic ? .listPublicObjects(slot: slot, page: page) : .listObjects(page: page)
+                }
                 guard case .bytes(let part) = done.reply.body, bytes.count < DirectoryLimits.fileBytes else {
                     throw .device
                 }

@@ -30,14 +30,10 @@ extension DirectoryView {
     /// CKF_ENCRYPT to CKF_DERIVE.
     private static let functionFlags: UInt64 = 0xF_FF00
 
-    /// The endpoints that can perform a call. After a vendor mechanism has been redefined there are none, because a key
-    /// that is derived again would get another value.
-    func endpoints(for call: FlatMechanism) -> EndpointSet {
-        let type = call.mechanism.type
-        if let definition = call.definition, definition != layouts.layout(of: type)?.digest ?? 0 {
-            return EndpointSet()
-        }
-        return endpoints(with: type)
+    /// Whether a vendor mechanism has been redefined since the application named it. A key that is derived again would
+    /// then get another value.
+    func isRedefined(_ mechanism: FlatMechanism) -> Bool {
+        mechanism.definition.map { $0 != layouts.layout(of: mechanism.mechanism.type)?.digest ?? 0 } ?? false
     }
 
     /// The mechanisms that can be used now, or all that are listed while no HSM is in service.

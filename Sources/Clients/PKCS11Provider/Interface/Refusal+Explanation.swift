@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 
 // Decides which return values are worth a log line, and explains those that carry no reason of their own.
@@ -29,7 +30,7 @@ extension Refusal {
     var explanation: String {
         if let reason { return reason }
         if origin == .module {
-            let source = "\(hsm ?? "the HSM") returned this error"
+            let source = "\(cause?.reply?.hsm ?? "the HSM") returned this error"
             guard code == CKR_DEVICE_MEMORY else { return source }
             return source + ": it is busy, or out of sessions or memory, and no other HSM completed the call"
         }

@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 
 // Inside the provider a failed call is a thrown return value (PKCS#11 v2.40 §5.1); the exported functions
@@ -25,6 +26,15 @@ struct Refusal: Error, Equatable {
     /// Who gave the code; nil for this provider.
     private(set) var origin: OperationReply.Origin?
     private(set) var hsm: String?
+
+    /// Set if a call of the engine has failed.
+    var cause: CallError? {
+        didSet {
+            (origin, hsm) = (cause?.reply?.origin, cause?.reply?.hsm)
+            (isCrash, withholdsResult) = (failure == .crashedHosts, failure == .confirmationOverdue)
+        }
+    }
+    var failure: CallFailure? { cause?.failure }
 
     init(_ code: CK_RV, _ reason: String? = nil) {
         self.code = code

@@ -110,8 +110,10 @@ extension Library {
         let isExempt: Bool =
             view.masterKeyRule != .required && view.comesFromMasterKey(key)
             && !view.comesFromMasterKey(.session(object))
-        let check = CallCheck(
-            type: CallType(mechanism: mechanism.mechanism.type), valueForBadInput: CKR.WRAPPED_KEY_INVALID)
+        var check: CallCheck = CallCheck()
+        (check.type, check.valueForBadInput) = (
+            CallType(mechanism: mechanism.mechanism.type), CKR.WRAPPED_KEY_INVALID
+        )
         try create(object, check: isExempt ? check : nil, in: view)
     }
 

@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -47,19 +48,16 @@ extension Library {
 
     /// Creates a session object for the first time, as a call of its own.
     func create(_ object: SessionObject, check: CallCheck? = nil, in view: DirectoryView) throws(Refusal) {
-        let recipe: Recipe = object.recipe.withLock { $0 }
-        let done: Performed = try perform(
-            session: object.owner, in: view, sources: recipe.sources, using: recipe.mechanism,
-            excluding: view.routes(lackingKeyTypeOf: recipe.template), check: check
-        ) { references in
-            recipe.operation(references) ?? .closeSession
-        }
+        var (call, plan): (ProviderCall, SingleRequest) = object.creation(in: view)
+        call.check = check
+        let done: CompletedCall
+        do throws(CallError) { done = try run(&call, &plan) } catch { throw Refusal(error, in: view) }
         try place([object], done, of: view)
     }
 
-    func place(_ made: [SessionObject], _ done: Performed, of view: DirectoryView) throws(Refusal) {
+    func place(_ made: [SessionObject], _ done: CompletedCall, of view: DirectoryView) throws(Refusal) {
         guard done.reply.body.objects.count == made.count else { throw .device }
-        for (endpoint, reply) in [(done.endpoint, done.reply)] + done.copies {
+        for (endpoint, reply) in [(done.route, done.reply)] + done.otherReplies {
             for (object, reference) in zip(made, reply.body.objects) {
                 object.place(reference, on: view.endpoints[endpoint])
             }
@@ -276,7 +274,9 @@ extension Library {
             let wanted = try self.source(key, in: view)
             let sources = [wrapping, wanted] + flat.sources
             func send(_ flat: FlatMechanism) throws(Refusal) -> OperationReply.Body {
-                try self.perform(session: session.handle, in: view, sources: sources, using: flat) {
+                try self.perform(
+                    ProviderCall(session: session.handle, view: view, keys: sources, mechanism: flat)
+                ) {
                     .wrap(wrappingKey: $0[0], flat.wire($0.dropFirst(2)), key: $0[1])
                 }.reply.body
             }
@@ -299,7 +299,7 @@ extension Library {
             var filled = 0
             while filled < output.count {
                 let count = min(output.count - filled, OperationLimits.randomBytes)
-                let done = try self.perform(session: session.handle, in: view, sources: []) { _ in
+                let done = try self.perform(ProviderCall(session: session.handle, view: view)) { _ in
                     .randomBytes(count: UInt32(count))
                 }
                 guard case .bytes(let bytes) = done.reply.body, bytes.count == count else { throw .device }
@@ -314,12 +314,22 @@ extension Library {
         let bytes = Array(seed)
         try session.with { state throws(Refusal) in
             let view = try self.view(&state)
-            _ = try self.perform(session: session.handle, in: view, sources: []) { _ in .seedRandom(bytes) }
+            _ = try self.perform(ProviderCall(session: session.handle, view: view)) { _ in .seedRandom(bytes)
+            }
         }
     }
 }
 
 extension SessionObject {
+    /// The call that carries out its recipe.
+    func creation(in view: DirectoryView) -> (ProviderCall, SingleRequest) {
+        let recipe: Recipe = recipe.withLock { $0 }
+        let call: ProviderCall = ProviderCall(
+            session: owner, view: view, keys: recipe.sources, mechanism: recipe.mechanism,
+            allowed: EndpointSet.all.subtracting(view.routes(lackingKeyTypeOf: recipe.template)))
+        return (call, SingleRequest { recipe.operation($0) ?? .closeSession })
+    }
+
     /// The secret and public components of a key.
     static let value = ApplicationKey.Kind.secretComponents.union(ApplicationKey.Kind.publicComponents)
 }

@@ -195,7 +195,8 @@ extension Library {
             return types.map { $0 == CKA.VALUE ? .sensitive : others.removeFirst() }
         }
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
-        let first = try perform(session: session, in: view, sources: [.session(object)]) { references in
+        let first = try perform(ProviderCall(session: session, view: view, keys: [.session(object)])) {
+            references in
             .getAttributes(references[0], types: types)
         }
         let done = revealing(first, of: object, types, session: session, in: view)
@@ -225,7 +226,9 @@ extension Library {
             case .session(let one): object = one
             }
             self.placeDependents(of: .session(object), in: view)
-            let done = try self.perform(session: object.owner, in: view, sources: [.session(object)]) {
+            let done = try self.perform(
+                ProviderCall(session: object.owner, view: view, keys: [.session(object)])
+            ) {
                 references in
                 .setAttributes(references[0], template: template)
             }
@@ -237,7 +240,7 @@ extension Library {
                 }
             }
             object.forgetValue()
-            self.updateCopies(of: object, with: template, except: done.endpoint, in: view)
+            self.updateCopies(of: object, with: template, except: done.route, in: view)
         }
     }
 
@@ -251,7 +254,7 @@ extension Library {
             case .token: throw Refusal(CKR_INFORMATION_SENSITIVE)
             case .session(let object):
                 let done = try self.perform(
-                    session: session.handle, in: view, sources: [.session(object)]
+                    ProviderCall(session: session.handle, view: view, keys: [.session(object)])
                 ) { .objectSize($0[0]) }
                 guard case .number(let number) = done.reply.body else { throw .device }
                 return CK_ULONG(clamping: number)

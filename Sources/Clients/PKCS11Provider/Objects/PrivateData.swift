@@ -21,18 +21,17 @@ extension Library {
     ) throws(Refusal) -> [ObjectAttribute] {
         let replaced = [CKA.VALUE, CKA.PRIVATE, CKA.sealedValue]
         let value = attributes.value(CKA.VALUE) ?? []
-        let end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
-        while clock.now().nanoseconds < end {
-            let done = try perform(session: session, in: view, sources: []) { _ in .sealData(value) }
-            if case .bytes(let sealed) = done.reply.body {
-                try confirm(sealed: sealed, on: done.endpoint, session: session, in: view)
+        let end: Instant = clock.now() + CallLimits.change
+        while true {
+            do throws(Refusal) {
+                let done = try perform(ProviderCall(session: session, view: view)) { _ in .sealData(value) }
+                guard case .bytes(let sealed) = done.reply.body else { throw .device }
+                try confirm(sealed: sealed, on: done.route, session: session, in: view)
                 return attributes.filter { !replaced.contains($0.type) }
                     + [ObjectAttribute(CKA.sealedValue, sealed)]
-            }
-            // The cluster is generating its storage key.
-            clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest)
+            } catch { guard error.failure == .deferred, clock.now() < end else { throw error } }
+            clock.sleep(nanoseconds: CallLimits.pollPause.upperBound.wholeNanoseconds)
         }
-        throw .device
     }
 
     /// Has a second HSM open a sealed value, if one is reachable. Nobody could read what a faulty HSM has sealed.
@@ -41,11 +40,13 @@ extension Library {
     {
         do throws(Refusal) {
             _ = try perform(
-                session: session, in: view, sources: [], excluding: view.router.device(at: route),
-                check: CallCheck(isConfirmation: true)
+                ProviderCall(
+                    session: session, view: view,
+                    allowed: EndpointSet.all.subtracting(view.router.device(at: route)),
+                    check: CallCheck(isConfirmation: true))
             ) { _ in .openData(sealed) }
         } catch {
-            if error.withholdsResult { throw error }
+            if error.failure == .confirmationOverdue { throw error }
             if error.code == CKR_ENCRYPTED_DATA_INVALID { throw .device }
         }
     }
@@ -71,7 +72,7 @@ extension Library {
         -> Directory.Key
     {
         guard let sealed = object.sealedValue else { return object }
-        let done = try perform(session: session, in: view, sources: []) { _ in .openData(sealed) }
+        let done = try perform(ProviderCall(session: session, view: view)) { _ in .openData(sealed) }
         guard case .bytes(let value) = done.reply.body else { throw .device }
         var opened = object
         opened.attributes.removeAll { $0.type == CKA.sealedValue }

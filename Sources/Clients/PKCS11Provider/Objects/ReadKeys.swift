@@ -56,25 +56,22 @@ extension SessionObject {
 extension Library {
     /// Derives a readable key again on other HSMs if this one's policy hides its value.
     func revealing(
-        _ first: Performed, of object: SessionObject, _ types: [UInt64], session: UInt64,
+        _ first: CompletedCall, of object: SessionObject, _ types: [UInt64], session: UInt64,
         in view: DirectoryView
-    ) -> Performed {
-        func isHidden(_ done: Performed) -> Bool {
-            guard case .attributes(let results) = done.reply.body else { return true }
+    ) -> CompletedCall {
+        func isHidden(_ reply: OperationReply) -> Bool {
+            guard case .attributes(let results) = reply.body else { return true }
             return results.contains { $0.type == UInt64(CKA_VALUE) && $0.value == nil }
         }
-        guard isHidden(first), case .derive(_, _, let template) = object.recipe.withLock({ $0 }),
+        guard isHidden(first.reply), case .derive(_, _, let template) = object.recipe.withLock({ $0 }),
             SessionObject.maybeRead(template)
         else { return first }
-        var asked = EndpointSet(first.endpoint)
-        while let next = try? perform(
-            session: session, in: view, sources: [.session(object)], excluding: asked,
-            operation: { .getAttributes($0[0], types: types) })
-        {
-            guard isHidden(next) else { return next }
-            asked.insert(next.endpoint)
-        }
-        return first
+        var call: ProviderCall = ProviderCall(
+            session: session, view: view, keys: [.session(object)],
+            allowed: EndpointSet.all.subtracting(EndpointSet(first.route)))
+        var plan: SingleRequest = SingleRequest { .getAttributes($0[0], types: types) }
+        plan.isAdequate = { !isHidden($0) }
+        return (try? run(&call, &plan)) ?? first
     }
 
     /// Derives a key that is expected to be read and no more.
@@ -87,10 +84,10 @@ extension Library {
         else { return nil }
         // A base key that exists on one token host only may be gone by the time the derived key is used.
         for case .session(let base) in recipe.sources where !base.canBeRemade { return nil }
-        let done: Performed
+        let done: CompletedCall
         do throws(Refusal) {
             done = try perform(
-                session: session.handle, in: view, sources: recipe.sources, using: mechanism
+                ProviderCall(session: session.handle, view: view, keys: recipe.sources, mechanism: mechanism)
             ) { references in
                 .deriveValue(
                     base: references[0], mechanism.wire(references.dropFirst()), template: template)

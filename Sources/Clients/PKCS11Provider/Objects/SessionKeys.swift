@@ -58,9 +58,9 @@ extension Library {
                     object.recipe.withLock { $0 = .restore(sealed, template: $0.template) }
                 }
             } else {
-                let host = view.endpoints[done.endpoint].name
+                let host = view.endpoints[done.route].name
                 generations.withLock { history in for key in made { history.noteUnpackaged(key, on: host) } }
-                transport.retain(view.routes[done.endpoint])
+                transport.retain(view.routes[done.route])
             }
             return made
         } catch {
@@ -73,39 +73,24 @@ extension Library {
     /// only when all HSMs have done that.
     private func generate(
         _ generation: KeyGeneration, _ session: Session, in view: DirectoryView
-    ) throws(Refusal) -> Performed {
+    ) throws(Refusal) -> CompletedCall {
         let host = generations.withLock { $0.preferredHost() }
         let preferred = view.endpoints.firstIndex { $0.name == host }.map { EndpointSet($0) }
-        func send(_ operation: Operation, preferring routes: EndpointSet?) throws(Refusal) -> Performed {
-            try perform(
-                session: session.handle, in: view, sources: [],
-                using: FlatMechanism(mechanism: generation.mechanism), preferring: routes
-            ) { _ in operation }
-        }
-        guard !generation.mechanism.givesParameters else {
-            return try send(generation.operation, preferring: preferred)
-        }
-        let able = view.usable.intersection(view.endpoints(with: generation.mechanism.type))
-        do throws(Refusal) {
-            var untried = able
-            while true {
-                let done = try send(
-                    .generatePackaged(generation, mayDefer: true),
-                    preferring: untried == able ? preferred : untried)
-                guard case .none = done.reply.body else { return done }
-                // The router returns to an HSM that has deferred only if the others are unavailable.
-                let wasUntried = untried.contains(done.endpoint)
-                untried = untried.subtracting(view.router.device(at: done.endpoint))
-                if wasUntried, !untried.isEmpty { continue }
-                guard waitForPackaging() else { break }
-                untried = able
+        let call: ProviderCall = ProviderCall(
+            session: session.handle, view: view, mechanism: FlatMechanism(mechanism: generation.mechanism),
+            preferred: preferred)
+        var mayDefer: Bool = true
+        while !generation.mechanism.givesParameters {
+            do throws(Refusal) {
+                return try perform(call) { [mayDefer] _ in .generatePackaged(generation, mayDefer: mayDefer) }
+            } catch {
+                // Older token hosts do not know packages.
+                if error == .unsupported { break }
+                guard error.failure == .deferred else { throw error }
+                mayDefer = waitForPackaging()
             }
-            return try send(.generatePackaged(generation, mayDefer: false), preferring: preferred)
-        } catch {
-            // Older token hosts do not know packages.
-            guard error == .unsupported else { throw error }
-            return try send(generation.operation, preferring: preferred)
         }
+        return try perform(call) { _ in generation.operation }
     }
 
     /// Pauses, unless the application has waited long enough.
@@ -116,7 +101,7 @@ extension Library {
             history.waitsUntil = end
             return end
         }
-        if now < end { clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.longest) }
+        if now < end { clock.sleep(nanoseconds: CallLimits.pollPause.upperBound.wholeNanoseconds) }
         return now < end
     }
 }

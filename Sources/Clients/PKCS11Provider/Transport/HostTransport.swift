@@ -17,6 +17,14 @@ package enum HostAnswer: Sendable {
     case lost
     /// The node on the way has no way to the token host, or no room for the request: nothing has happened.
     case refused(isBusy: Bool)
+
+    func delivery(of request: UInt64) -> Delivery {
+        switch self {
+        case .reply(let bytes): Delivery(bytes, number: request)
+        case .lost: .lost
+        case .refused(let isBusy): .notDelivered(isBusy: isBusy)
+        }
+    }
 }
 
 /// The token host cannot be reached or has no room, so that the request was not sent.

@@ -29,12 +29,14 @@ package struct RoutedOperation<Flight> {
     package var distrustsOutvoted = true
     /// Whether an HSM may add randomness of its own to the result.
     package var mayBeRandomized = false
+    var isKnownRandomized: Bool = false
     private let router: Router
     private var call: RoutedCall
     /// The HSMs that disagreed have been asked a second time.
     private var isRepeated = false
     /// The route whose request counts as the use of the key.
     private var original: Int?
+    private var inferenceRepetitions: Int = 0
 
     /// An operation of which nothing is sent yet.
     /// - Parameters:
@@ -44,21 +46,28 @@ package struct RoutedOperation<Flight> {
         self.router = router
         vote = ResultVote(rule)
         self.call.width = vote.missing
-        if rule.compares { self.call.eligible = call.eligible.union(call.distrusted) }
-        self.call.marksSilence = rule != .sampled
+        if rule.compares || call.retry.isSequential {
+            self.call.eligible = call.eligible.union(call.distrusted)
+        }
+        self.call.marksSilence = rule != .sampled || call.retry.isStream
         self.call.insistsOnConfirmation = vote.insistsOnConfirmation
     }
 
     /// When it must have ended.
     package var deadline: Instant { call.deadline }
 
+    var crashes: CrashCount { call.crashes }
+
     /// All HSMs randomize the result, so their differences are no dispute, and the result is unchecked.
-    package var isRandomized: Bool { mayBeRandomized && isRepeated && vote.variesEverywhere }
+    package var isRandomized: Bool {
+        mayBeRandomized && isRepeated && vote.variesEverywhere
+            || isKnownRandomized && vote.isDisputed && vote.answers.allSatisfy { $0.ballot.isResult }
+    }
 
     /// False if a new operation would lose something: a disagreement, the count of crashes, or the work of a route
     /// that is only slow.
     package var isRestartable: Bool {
-        !vote.isDisputed && call.crashes == 0 && router.healthy(among: call.inFlight).isEmpty
+        !vote.isDisputed && call.crashes.count == 0 && router.healthy(among: call.inFlight).isEmpty
     }
 
     /// Allows for work that takes longer than the settings say.
@@ -95,7 +104,8 @@ package struct RoutedOperation<Flight> {
         if router.board.isConfirmationOverdue(call, after: failure, at: now) {
             return .fail(.confirmationOverdue)
         }
-        guard let best = vote.best else { return .fail(failure) }
+        // Of randomized streams, only the last one is still open.
+        guard let best = isRandomized ? vote.answers.indices.last : vote.best else { return .fail(failure) }
         if vote.rule == .paired, vote.rejectsInput,
             router.board.hasBusyRoute(for: call, besides: vote.settled, at: now)
         {
@@ -112,6 +122,9 @@ package struct RoutedOperation<Flight> {
             return nil
         }
         let answer = vote.answers[best]
+        if call.retry.isStream, answer.ballot == .inference, !vote.hasRepeatedInference {
+            return repeatInference(on: answer.route, after: failure, at: now)
+        }
         if answer.ballot.abstains {
             // The HSM that has not answered in time may have a result.
             if case .deadlineExceeded = failure, vote.answers.count < 2 { return .fail(failure) }
@@ -122,6 +135,37 @@ package struct RoutedOperation<Flight> {
         // HSMs reject invalid input with different errors, so two rejections need not be equal.
         return vote.rejectsInput && router.deviceCount(vote.settled) > 1 ? accept(best) : .fail(.unconfirmed)
     }
+
+    /// A token host cannot repeat a step before it blames the input for a device error, so the call does that.
+    private mutating func repeatInference(on route: Int, after failure: CallFailure, at now: Instant) -> Step?
+    {
+        guard failure != .crashedHosts else { return .fail(failure) }
+        inferenceRepetitions += 1
+        guard inferenceRepetitions < ResultVote.inferencesOfOneHSM else { return .fail(.deviceError) }
+        call.extend(to: now + router.settings.deadline)
+        call.unsuitable.remove(route)
+        (call.excluded, call.pending) = (EndpointSet.all.subtracting(EndpointSet(route)), .retry(route))
+        return nil
+    }
+
+    /// Call before each request of an attempt.
+    mutating func noteRequest(on route: Int, isStreamStep: Bool, at now: Instant) {
+        let (deadline, lateAt): (Instant, Instant) = (
+            deadline, isStreamStep ? now + router.board.stepPatience(of: call, on: route) : now
+        )
+        call.updateAttempt(on: route) { ($0.expiresAt, $0.lateAt) = (deadline, lateAt) }
+    }
+
+    /// Records the progress of an attempt, which extends the call up to `limit`.
+    mutating func advanced(on route: Int, usedHSM: Bool, until limit: Instant?, at now: Instant) {
+        let end: Instant = now + call.stepTime(router.settings)
+        call.extend(to: min(end, limit ?? end))
+        router.board.advanced(&call, on: route, usedHSM: usedHSM, at: now)
+    }
+
+    mutating func prefer(_ routes: EndpointSet) { call.preferred = routes }
+
+    mutating func skip(_ routes: EndpointSet) { call.unsuitable = call.unsuitable.union(routes) }
 
     /// Limits the wait for further answers, because the caller can do without them.
     package mutating func makeOptional(at now: Instant) {
@@ -202,7 +246,7 @@ package struct RoutedOperation<Flight> {
 
     /// The driver does not send the request to this HSM after all, which says nothing about its health.
     package mutating func withhold(from endpoint: Int) {
-        if call.remove(endpoint: endpoint) != nil { router.board.release(endpoint) }
+        if call.remove(endpoint: endpoint) != nil, !call.retry.isSequential { router.board.release(endpoint) }
         call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
     }
 

@@ -129,6 +129,15 @@ package struct ResultVote: Sendable {
 
     private func first(_ ballot: Ballot) -> Int? { answers.firstIndex { $0.ballot == ballot } }
 
+    /// How often a step must fail on the only HSM before its input is blamed.
+    static let inferencesOfOneHSM: Int = 3
+
+    /// Whether two HSMs have blamed the input for a device error, or one has done so often enough.
+    var hasRepeatedInference: Bool {
+        let devices: [EndpointSet] = answers.filter { $0.ballot == .inference }.map { $0.device }
+        return devices.count >= Self.inferencesOfOneHSM || devices.contains { $0 != devices[0] }
+    }
+
     var hasOnlyAbstentions: Bool { answers.allSatisfy { $0.ballot.abstains } }
 
     /// Whether an HSM has called the input invalid, and none has a result.

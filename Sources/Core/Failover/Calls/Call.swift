@@ -1,0 +1,84 @@
+import ClusterModel
+
+// What the engine knows about a call before it sends anything. The requests themselves come from the driver, because
+// keys have another name on each route.
+
+/// When a call may be sent again.
+package enum RetryRule: Hashable, Sendable {
+    /// What it takes to bring a new stream to the current step.
+    package enum ReplayCost: Hashable, Sendable { case low, high, impossible }
+
+    /// The call has no lasting effect, so several routes may have it at once.
+    case freely
+    /// A step of a stream. After a failure, a new stream must first receive the earlier input.
+    case afterReplay(ReplayCost)
+    /// A change that the cluster applies once, whichever routes pass it on.
+    case underRequestID
+    /// Each route gets one attempt, one route at a time.
+    case oncePerRoute
+
+    /// Such calls are not hedged, and their duration and errors do not count toward the health of a route.
+    package var isSequential: Bool { self == .underRequestID || self == .oncePerRoute }
+    var isStream: Bool { if case .afterReplay = self { true } else { false } }
+}
+
+/// The token hosts that a call has crashed. Calls that belong to one operation pass it on.
+package struct CrashCount: Hashable, Sendable {
+    var count: Int = 0
+    /// All routes to their HSMs.
+    var devices: EndpointSet = EndpointSet()
+
+    package init() {}
+
+    package var isAtLimit: Bool { count >= RoutedCall.crashLimit }
+}
+
+package struct Call: Sendable {
+    /// What the caller can do if a token host asks for a login.
+    package enum Login: Sendable {
+        /// Callers need no login, so it is the token host that has lost its own.
+        case notRequired
+        case missing
+        case available
+    }
+
+    /// Never empty.
+    package var eligible: EndpointSet
+    /// The routes that need less preparation, and are tried first if they are healthy.
+    package var preferred: EndpointSet = EndpointSet()
+    /// The routes that have the call's open streams, and get it whatever their health.
+    package let resumed: EndpointSet
+    package var login: Login = .notRequired
+    /// Whether a route that has lost a key of the call can get it again.
+    package var canRecreateKeys: Bool = true
+    package var retry: RetryRule = .freely
+    /// How often all routes may be tried; nil for the router's setting.
+    package var rounds: Int?
+    package var check: CallCheck = CallCheck()
+    /// Nil for the router's setting. Progress extends the time of a call with many requests, but not beyond this.
+    package var deadline: Instant?
+    /// How long a sequential call waits for one reply.
+    package var requestTimeout: Duration?
+    package var crashes: CrashCount = CrashCount()
+    package var planted: Planted = Planted()
+
+    package init(_ requirements: RouteRequirements, in table: RouteTable) throws(CallError) {
+        eligible = try table.eligibleRoutes(for: requirements)
+        resumed = requirements.resumed
+    }
+}
+
+/// Time limits that differ from a call's usual deadline.
+package enum CallLimits {
+    /// A change to a token object: a key is created, copied and verified.
+    package static let change: Duration = .seconds(30)
+    /// The first and the longest pause before a request that is in progress is sent again.
+    package static let pollPause: ClosedRange<Duration> = .milliseconds(2) ... .milliseconds(50)
+    /// The least time for checking a password, which is slow on purpose.
+    package static let login: Duration = .seconds(5)
+    /// How long an HSM may search for primes before another one does so too.
+    static let primeSearch: Duration = .seconds(5)
+    /// Packaging a session key and restoring it take dozens of HSM requests, so they may use this many deadlines.
+    static let packagingDeadlines: Int = 5
+    static let restoreDeadlines: Int = 3
+}

@@ -70,46 +70,74 @@ extension Library {
             guard clock.now() < start + .milliseconds(Int64(view.directory.deadlineMilliseconds)) else {
                 return false
             }
-            clock.sleep(nanoseconds: 10 * ProviderLimits.clusterPauseNanoseconds.first)
+            clock.sleep(nanoseconds: 10 * CallLimits.pollPause.lowerBound.wholeNanoseconds)
         }
         return true
     }
 
     /// Asks token hosts until one has the current list. That of a node that is behind is used meanwhile.
     private func fetchObjects(_ view: DirectoryView) throws(Refusal) -> Bool {
-        let isPublic = !mayUsePrivate(in: view)
-        var behind = EndpointSet()
-        while !view.usable.subtracting(behind).isEmpty {
-            var (bytes, page, host): ([UInt8], UInt32, Int?) = ([], 0, nil)
-            repeat {
-                let done = try perform(
-                    session: 0, in: view, sources: [], only: host, excluding: behind,
-                    check: CallCheck(isOptional: !behind.isEmpty && host == nil)
-                ) { [slot] _ in
-                    isPublic ? .listPublicObjects(slot: slot, page: page) : .listObjects(page: page)
-                }
-                guard case .bytes(let part) = done.reply.body, bytes.count < DirectoryLimits.fileBytes else {
-                    throw .device
-                }
-                bytes += part
-                (page, host) = (page + 1, done.endpoint)
-            } while bytes.count == Int(page) * ObjectListHeader.pageBytes
-            let content = try? Directory(decoding: Array(bytes.dropFirst(ObjectListHeader.bytes)))
-            guard let host, let header = try? ObjectListHeader(of: bytes),
-                content != nil || isPublic && bytes.count == ObjectListHeader.bytes
-            else { throw .device }
-            let isCurrent = header.isCurrent(for: slot, in: view.directory)
-            directories.install(
-                ObjectList(header: header, content: content), isPublic: isPublic, isCurrent: isCurrent)
-            if isCurrent { return true }
-            // All token hosts of a node read the same file.
-            for position in view.usable
-            where view.table.routes[position].name.node == view.table.routes[host].name.node {
-                behind.insert(position)
-            }
-            // The node with the current list may have no working token host. It is not worth waiting for.
-            behind = behind.union(view.usable.subtracting(view.router.healthy(among: view.usable)))
+        var call: ProviderCall = ProviderCall(view: view)
+        var plan: ObjectListPlan = ObjectListPlan(
+            library: self, view: view, isPublic: !mayUsePrivate(in: view))
+        do throws(CallError) {
+            _ = try run(&call, &plan)
+            return true
+        } catch {
+            guard error.failure == .unsuitable, error.reply == nil else { throw Refusal(error, in: view) }
+            return false
         }
-        return false
+    }
+}
+
+/// Reads all pages from one token host, because those of different hosts may belong to different lists.
+private struct ObjectListPlan: CallPlan {
+    let library: Library
+    let view: DirectoryView
+    let isPublic: Bool
+    /// What each route has sent before its request in flight.
+    var pages: [Int: [UInt8]] = [:]
+    /// The routes whose last request has not succeeded, so that they begin again.
+    var uncertain: EndpointSet = EndpointSet()
+    var mostBytes: [Int: Int] = [:]
+
+    func subject(of call: ProviderCall) -> (operation: Operation, keys: [KeySource]) {
+        (.listObjects(page: 0), [])
+    }
+
+    mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) -> Operation {
+        if uncertain.contains(route) { pages[route] = nil }
+        uncertain.insert(route)
+        let page: UInt32 = UInt32((pages[route]?.count ?? 0) / ObjectListHeader.pageBytes)
+        return isPublic ? .listPublicObjects(slot: library.slot, page: page) : .listObjects(page: page)
+    }
+
+    mutating func progress(after reply: OperationReply, on route: Int, isCompared: Bool, at now: Instant)
+        throws(CallError) -> AttemptProgress
+    {
+        var bytes: [UInt8] = pages.removeValue(forKey: route) ?? []
+        guard case .bytes(let page) = reply.body, bytes.count < DirectoryLimits.fileBytes else {
+            throw CallError(.deviceError)
+        }
+        bytes += page
+        uncertain.remove(route)
+        guard page.count != ObjectListHeader.pageBytes else {
+            let known: Int = mostBytes[route] ?? 0
+            (pages[route], mostBytes[route]) = (bytes, max(known, bytes.count))
+            return .advanced(isNew: bytes.count > known, usedHSM: false)
+        }
+        let content: Directory? = try? Directory(decoding: Array(bytes.dropFirst(ObjectListHeader.bytes)))
+        guard let header = try? ObjectListHeader(of: bytes),
+            content != nil || isPublic && bytes.count == ObjectListHeader.bytes
+        else { throw CallError(.deviceError) }
+        let isCurrent: Bool = header.isCurrent(for: library.slot, in: view.directory)
+        library.directories.install(
+            ObjectList(header: header, content: content), isPublic: isPublic, isCurrent: isCurrent)
+        if isCurrent { return .result(nil) }
+        // All token hosts of a node read the same file, and a node without a working one is not worth waiting for.
+        let others: EndpointSet = view.router.healthy(among: view.usable).subset {
+            view.table.routes[$0].name.node != view.table.routes[route].name.node
+        }
+        return .inadequate(EndpointSet.all.subtracting(others), isOptional: true)
     }
 }

@@ -200,6 +200,8 @@ enum ProviderLimits {
     static let restoreDeadlines = 3
     /// How long a token host is waited for that passes such a request on, in nanoseconds.
     static let clusterExchangeNanoseconds: Int64 = 1_000_000_000
+    /// How long a call waits for one reply of a token host that passes a change on to the cluster.
+    static let changeRequestTimeout: Duration = .seconds(1)
     /// The first and the longest pause before the outcome is asked for again, in nanoseconds.
     static let clusterPauseNanoseconds: (first: Int64, longest: Int64) = (2_000_000, 50_000_000)
     /// How long the node of this machine may lag behind the cluster before a call ends all the same, in nanoseconds.

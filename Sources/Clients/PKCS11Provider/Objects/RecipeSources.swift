@@ -38,18 +38,18 @@ extension Library {
             }
         }
         for object in dependents { object.hasLostSource.store(true, ordering: .relaxed) }
-        let end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
-        var crashes = 0
-        for route in view.router.ranked(view.usable.intersection(view.able(key)))
-        where crashes < RoutedCall.crashLimit {
-            for object in dependents {
-                let until = min(end, clock.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
-                do throws(Refusal) {
-                    _ = try reference(to: .session(object), on: route, of: view, until: until)
-                } catch {
-                    if error.isCrash { crashes += 1 }
-                    break
-                }
+        let end: Instant = clock.now() + CallLimits.change
+        var crashes: CrashCount = CrashCount()
+        for route in view.router.ranked(ProviderCall(view: view, keys: [key]).eligibleRoutes) {
+            for object in dependents where !view.placed([.session(object)]).contains(route) {
+                var (call, plan): (ProviderCall, SingleRequest) = object.creation(in: view)
+                let now: Instant = clock.now()
+                call = call.bound(
+                    to: route, within: min(end - now, ProviderLimits.changeRequestTimeout), from: now)
+                call.crashes = crashes
+                defer { crashes = call.crashes }
+                guard let done = try? run(&call, &plan) else { break }
+                try? place([object], done, of: view)
             }
         }
     }
@@ -59,17 +59,16 @@ extension Library {
     func updateCopies(
         of object: SessionObject, with template: [WireAttribute], except changed: Int, in view: DirectoryView
     ) {
-        let recreatable: EndpointSet = object.recipe.withLock { $0.sources }.reduce(view.usable) {
-            $0.intersection(view.able($1))
-        }
+        let recreatable: EndpointSet = view.holders(of: object.recipe.withLock { $0.sources })
         var kept: [String] = [view.endpoints[changed].name]
         for route in view.placed([.session(object)]).subtracting(recreatable) where route != changed {
             let name = view.endpoints[route].name
             guard let reference = object.placements.withLock({ $0[name] }) else { continue }
-            let reply = try? exchange(
-                .setAttributes(reference, template: template), session: object.owner, with: route, of: view,
-                until: clock.now().nanoseconds + view.router.settings.hedgeAfter.wholeNanoseconds)
-            if reply?.returnValue == CKR.OK { kept.append(name) }
+            let call: ProviderCall = ProviderCall(session: object.owner, view: view)
+                .bound(to: route, within: view.router.settings.hedgeAfter, from: clock.now())
+            if (try? perform(call) { _ in .setAttributes(reference, template: template) }) != nil {
+                kept.append(name)
+            }
         }
         destroyCopies(of: object, except: kept, in: view)
     }

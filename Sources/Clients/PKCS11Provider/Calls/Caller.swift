@@ -111,67 +111,6 @@ extension Library {
         }
     }
 
-    /// Shows the password to a token host that does not know this client yet.
-    func logInAgain(on endpoint: Int, of view: DirectoryView, until end: Int64) -> Bool {
-        let number = requestNumbers.add(1, ordering: .relaxed).oldValue
-        let left = end - clock.now().nanoseconds
-        guard left > 0,
-            var request = login.request(
-                number: number, session: 0, deadlineMilliseconds: milliseconds(left))
-        else { return false }
-        defer { request.wipe() }
-        view.endpoints[endpoint].needsLogout.store(true, ordering: .relaxed)
-        let reply = try? exchange(
-            request, with: endpoint, of: view, replyBytes: 1_024, nanoseconds: left)
-        return reply.map { CK_RV(clamping: $0.returnValue) == CKR_OK } ?? false
-    }
-
-    /// Records the object that a successful reply names.
-    func record(_ reply: OperationReply, as object: SessionObject, on endpoint: Int, of view: DirectoryView)
-        throws(Refusal)
-    {
-        guard let reference = reply.body.objects.first else { throw .device }
-        object.place(reference, on: view.endpoints[endpoint])
-        object.isPackageDisputed.store(false, ordering: .relaxed)
-    }
-
-    /// Places a key on one token host and waits for that, for requests that are not routed.
-    func reference(
-        to source: KeySource, on endpoint: Int, of view: DirectoryView, until end: Int64
-    ) throws(Refusal) -> ObjectReference {
-        var mayLogIn = true
-        while true {
-            switch placement(of: [source], on: endpoint, of: view) {
-            case .impossible: throw .keyHandle
-            case .complete(let references): return references[0]
-            case .missing(let object, let operation):
-                let reply = try exchange(
-                    operation, session: object.owner, with: endpoint, of: view, until: end)
-                // An older token host cannot decode the request.
-                guard reply.number != 0 else { throw .unsupported }
-                switch CK_RV(clamping: reply.returnValue) {
-                case CKR_OK: try record(reply, as: object, on: endpoint, of: view)
-                case CKR_USER_NOT_LOGGED_IN where mayLogIn && logInAgain(on: endpoint, of: view, until: end):
-                    mayLogIn = false
-                // An HSM has already accepted the wrapped key.
-                case _ where reply.origin == .module && CKR.blamesInput(reply.returnValue):
-                    throw .disputedInput
-                default:
-                    var refusal = Refusal(reply)
-                    refusal.concernsOneHSM = object.localRejection(in: reply) != nil
-                    throw refusal
-                }
-            }
-        }
-    }
-
-    func confirm(_ key: KeySource, among eligible: inout EndpointSet, session: UInt64, in view: DirectoryView)
-        throws(Refusal) -> Bool
-    {
-        do throws(CallError) {
-            return try compare(key, among: &eligible, for: ProviderCall(session: session, view: view))
-        } catch { throw Refusal(error, in: view) }
-    }
     func encode(
         _ operation: Operation, number: UInt64, session: UInt64, nanoseconds: Int64,
         check: OperationRequest.CheckRole? = nil

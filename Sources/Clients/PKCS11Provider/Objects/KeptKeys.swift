@@ -207,41 +207,15 @@ extension Library {
 
     // MARK: Asking for it
 
-    /// The token hosts that may pass a request on, best first; those that can have the value where one goes with it.
-    func hosts(for value: SessionObject?, in view: DirectoryView) throws(Refusal) -> [Int] {
-        attend(view, at: clock.now())
-        let all = view.router.ranked(EndpointSet(first: view.routes.count))
-        guard let value else { return all }
-        var able = view.able(.session(value)).intersection(view.usable)
-        if view.masterKeyRule != .first, view.comesFromMasterKey(.session(value)),
-            try !confirm(.session(value), among: &able, session: value.owner, in: view), value.canBeRemade
-        {
+    /// Compares a value that comes from a master key, and limits the call to the routes that agree on it.
+    func compareValue(_ value: SessionObject, of call: inout ProviderCall) throws(CallError) {
+        guard call.view.checksMasterKey(call.keys) else { return }
+        call.allowed = call.eligibleRoutes
+        let use: ProviderCall = ProviderCall(session: value.owner, view: call.view)
+        if try !compare(.session(value), among: &call.allowed, for: use), value.canBeRemade {
             // A token host whose fingerprint came too late would take its object for checked. A new one needs a proof.
             value.placements.withLock { $0 = [:] }
         }
-        let placed = value.placements.withLock { $0 }
-        let hosts = all.filter { able.contains($0) }
-        return hosts.filter { placed[view.endpoints[$0].name] != nil }
-            + hosts.filter { placed[view.endpoints[$0].name] == nil }
-    }
-
-    /// The operation that asks a token host; the value is brought there first.
-    func operation(
-        _ id: RequestID, _ request: ObjectRequest, _ value: SessionObject?, on host: Int,
-        of view: DirectoryView, until end: Int64
-    ) throws(Refusal) -> Operation {
-        guard let value, case .keep(let key, object: _) = request else { return .objects(id, request) }
-        return .keep(id, key, try reference(to: .session(value), on: host, of: view, until: end))
-    }
-
-    /// False for what the application has done wrong, which is wrong everywhere.
-    func mayDoBetterElsewhere(_ refusal: Refusal, than host: Int, of view: DirectoryView) -> Bool {
-        // An HSM may be unable to restore the session key, for example because it lacks the key type.
-        if refusal.concernsOneHSM || refusal == .unsupported { return true }
-        if refusal == Refusal(CKR_KEY_UNEXTRACTABLE) || refusal == .keyHandle || refusal.isInferred {
-            return true
-        }
-        return view.failureTables[host].classify(UInt(refusal.code))?.failureClass != .badRequest
     }
 }
 

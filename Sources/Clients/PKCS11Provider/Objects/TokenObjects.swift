@@ -226,117 +226,35 @@ extension Library {
         _ id: RequestID, _ request: ObjectRequest, _ value: SessionObject?, in view: DirectoryView,
         _ mayBeDone: inout Bool
     ) throws(Refusal) -> [UInt64] {
-        var end = clock.now().nanoseconds + ProviderLimits.clusterNanoseconds
+        var time: Duration = CallLimits.change
         // The cluster gives an HSM up to two minutes to find large primes.
-        if case .generate(let key) = request,
-            key.publicTemplate?.number(CKA.MODULUS_BITS) ?? 0 > 2_048
-        {
-            end += 4 * ProviderLimits.clusterNanoseconds
+        if case .generate(let key) = request, key.publicTemplate?.number(CKA.MODULUS_BITS) ?? 0 > 2_048 {
+            time *= 5
         }
-        var hosts = try hosts(for: value, in: view)
-        var pause = ProviderLimits.clusterPauseNanoseconds.first
-        var shown: Set<Int> = []
-        var remade: Set<Int> = []
-        var last = Refusal.device
-        var crashes = 0
-        var mayReconnect = true
-        // The token hosts that may have passed the request on, and have not reported its outcome.
-        var unresolved: Set<Int> = []
-        /// An error of one token host or node says nothing about those attempts.
-        func reported(_ error: Refusal) -> Refusal {
-            guard !unresolved.isEmpty, !error.isCrash else { return error }
-            return Refusal(
-                CKR_DEVICE_ERROR,
-                "the change may still be applied; repeat the call. The last attempt failed: "
-                    + error.explanation)
+        // Without a value, the token host only passes the request on.
+        var call: ProviderCall = ProviderCall(
+            view: view, keys: value.map { [.session($0)] } ?? [], needsService: value != nil,
+            retry: .underRequestID,
+            check: CallCheck(), deadline: clock.now() + time,
+            requestTimeout: ProviderLimits.changeRequestTimeout)
+        var plan: SingleRequest = SingleRequest { references in
+            guard case .keep(let key, object: _) = request else { return .objects(id, request) }
+            return .keep(id, key, references[0])
         }
-        func giveUp(on host: Int, after refusal: Refusal) throws(Refusal) {
-            hosts.removeFirst()
-            if hosts.isEmpty, refusal == .device || refusal == .busy && refusal.origin == nil, mayReconnect {
-                // All connections may have been lost at once, as while the application was paused.
-                (hosts, mayReconnect) = ([host], false)
+        do throws(CallError) {
+            if let value { try compareValue(value, of: &call) }
+            guard case .handles(let numbers, _) = try run(&call, &plan).reply.body else {
+                throw CallError(.deviceError)
             }
-            guard refusal.isCrash else { return }
-            crashes += 1
-            guard crashes < RoutedCall.crashLimit else {
-                throw refusal.final
+            return numbers
+        } catch {
+            mayBeDone = mayBeDone || error.mayHaveEffect
+            // An earlier attempt has destroyed the object.
+            if case .destroy = request, mayBeDone, error.reply?.returnValue == CKR.OBJECT_HANDLE_INVALID {
+                return []
             }
-            let others = view.router.candidates(
-                hosts.reduce(EndpointSet()) { $0.union(EndpointSet($1)) }, afterCrashOn: host)
-            hosts.removeAll { !others.contains($0) }
+            throw error == CallError(.outdatedHost) ? .writeProtected : Refusal(error, in: view)
         }
-        while let host = hosts.first {
-            let now = clock.now().nanoseconds
-            guard now < end else {
-                throw Refusal(
-                    CKR_DEVICE_ERROR,
-                    "the cluster did not complete the change in time, and may still apply it; see 'hsmcluster status'"
-                )
-            }
-            let operation: Operation
-            do throws(Refusal) {
-                // The HSM may have to create the value first, which takes as long as any call.
-                let limit = max(
-                    ProviderLimits.clusterExchangeNanoseconds, view.router.settings.deadline.wholeNanoseconds)
-                let until = min(end, now + limit)
-                operation = try self.operation(id, request, value, on: host, of: view, until: until)
-            } catch {
-                guard mayDoBetterElsewhere(error, than: host, of: view) else { throw reported(error) }
-                last = error.final
-                try giveUp(on: host, after: error)
-                continue
-            }
-            let reply: OperationReply
-            do throws(Refusal) {
-                let until = min(end, clock.now().nanoseconds + ProviderLimits.clusterExchangeNanoseconds)
-                reply = try exchange(operation, session: 0, with: host, of: view, until: until)
-            } catch {
-                mayBeDone = true
-                unresolved.insert(host)
-                try giveUp(on: host, after: error)
-                continue
-            }
-            switch (CK_RV(clamping: reply.returnValue), reply.body) {
-            case (CKR_OK, .handles(let numbers, _)): return numbers
-            case _ where reply.number == 0:
-                // A token host of an earlier version.
-                last = .writeProtected
-                hosts.removeFirst()
-            case (CKR_OK, _):
-                mayBeDone = true
-                unresolved.insert(host)
-                clock.sleep(nanoseconds: pause)
-                pause = min(pause * 2, ProviderLimits.clusterPauseNanoseconds.longest)
-            case (CKR_USER_NOT_LOGGED_IN, _):
-                last = .notLoggedIn
-                guard login.isLoggedIn, shown.insert(host).inserted,
-                    logInAgain(on: host, of: view, until: end)
-                else {
-                    hosts.removeFirst()
-                    continue
-                }
-            case (CKR_OBJECT_HANDLE_INVALID, _) where value != nil && remade.insert(host).inserted:
-                // The token host has been started again.
-                _ = value?.placements.withLock { $0.removeValue(forKey: view.endpoints[host].name) }
-            case (CKR_KEY_UNEXTRACTABLE, _) where value != nil:
-                unresolved.remove(host)
-                last = Refusal(CKR_KEY_UNEXTRACTABLE)
-                hosts.removeFirst()
-            case (CKR_OBJECT_HANDLE_INVALID, _) where mayBeDone:
-                if case .destroy = request { return [] }
-                throw value == nil ? Refusal.objectHandle : reported(.objectHandle)
-            case (CKR_DEVICE_MEMORY, _):
-                // This token host or its node may only be busy.
-                unresolved.remove(host)
-                throw reported(Refusal(reply).final)
-            case (CKR_DEVICE_ERROR, _):
-                // No node, or no leader: another token host's node may do better.
-                last = Refusal(reply).final
-                hosts.removeFirst()
-            default: throw Refusal(reply).final
-            }
-        }
-        throw reported(last)
     }
 
     /// Waits until this machine's node has published what the cluster has done. One that lags for long does not turn
@@ -350,7 +268,7 @@ extension Library {
             if clock.now().nanoseconds > begin + ProviderLimits.usualLagNanoseconds {
                 transport.connectToAllNodes()
             }
-            clock.sleep(nanoseconds: ProviderLimits.clusterPauseNanoseconds.first)
+            clock.sleep(nanoseconds: CallLimits.pollPause.lowerBound.wholeNanoseconds)
         }
         return false
     }

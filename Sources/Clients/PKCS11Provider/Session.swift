@@ -25,36 +25,6 @@ struct PendingOutput {
     var parameterOutputs: [[UInt8]] = []
 }
 
-/// Where a multi-part operation runs that gives output on the way or outgrew what is kept.
-struct Stream {
-    var number: StreamNumber
-    var endpoint: Int
-    var view: DirectoryView
-    /// The other routes on which it can begin again.
-    var fallbacks = EndpointSet()
-    /// A late step is reason enough to begin again, as it is for hedging a single call.
-    var movesWhenLate = false
-    /// After this time it gets no further input, and fails.
-    var timeLimit: Instant?
-    /// What was given out so far: length and hash, compared when the operation is begun anew elsewhere.
-    var outputCount = 0
-    var outputHash = FNV1a()
-
-    mutating func gaveOut(_ bytes: [UInt8]) {
-        outputCount += bytes.count
-        outputHash.add(bytes)
-    }
-}
-
-/// Where the latest step of a stream ran.
-struct StreamStepRecord {
-    var route: Int
-    var view: DirectoryView
-    var receipt: [UInt8] = []
-
-    var hsm: String { view.table.routes[route].name.endpoint }
-}
-
 /// An operation between its C_…Init and its end.
 struct ActiveOperation {
     var function: DataFunction
@@ -68,43 +38,13 @@ struct ActiveOperation {
     var kept: KeptInput? = KeptInput()
     /// The provider's own hash of a long input; see Prehashing.swift.
     var prehash: Prehash?
-    var stream: Stream?
+    var streams: StreamState = StreamState()
     /// Input of a signature or digest that goes into its stream's next step, and when that step is due at the latest.
     var batch = InputBuffer()
     var batchDueAt: Int64 = 0
-    var stepSize = StepSize()
     var pending: PendingOutput?
     /// How much of a cipher's input the HSM has taken without returning output for it.
     var heldBackBytes = 0
-    /// The routes whose token hosts crashed during one of its steps.
-    var crashedRoutes: [String] = []
-    /// The HSMs that have blamed its input for a device error, once for each time.
-    var blamingHSMs: [String] = []
-    /// One of its streams has failed, and it has begun again.
-    var wasRestarted = false
-    var lastStep: StreamStepRecord?
-    /// The same operation on a second HSM, if results are compared; see ComparedStreams.swift.
-    var comparison: [ActiveOperation] = []
-    /// The same operation on a second HSM, only to confirm a rejection; see RejectedStreams.swift.
-    var duplicate: [ActiveOperation] = []
-    /// How much longer the duplicate may delay the operation.
-    var duplicateBudget: Duration = .zero
-    var role: OperationRequest.CheckRole?
-    /// The HSMs of the streams that this one is compared with.
-    var avoidedHSMs: [String] = []
-    var isOptional = false
-    /// The other stream must not continue alone while an HSM for this one is present.
-    var isConfirmation = false
-    /// It repeats an operation whose input another HSM has rejected.
-    var confirmsRejection = false
-    /// The current step of a compared stream is its last.
-    var isEnding = false
-    /// The attempts at the current step that found their HSM busy or timed out.
-    var delays: [(view: DirectoryView, wait: ConfirmationWait)] = []
-    /// It is compared only as part of the sample, so one stream is enough.
-    var isSampled = false
-    /// Output that the other stream has not confirmed yet.
-    var unreleased: [UInt8] = []
 
     var sources: [KeySource] { (key.map { [$0] } ?? []) + mechanism.sources }
 }

@@ -112,11 +112,6 @@ package final class Router: Sendable {
     /// The number of different HSMs behind these routes.
     package func deviceCount(_ routes: EndpointSet) -> Int { board.deviceCount(routes) }
 
-    /// Where a request that is not routed as a call may go after it has crashed the token host at `position`.
-    package func candidates(_ candidates: EndpointSet, afterCrashOn position: Int) -> EndpointSet {
-        board.avoiding(endpoints[position].sameDevice, among: candidates.subtracting(EndpointSet(position)))
-    }
-
     /// Begins a call that has no lasting effect, so that a copy of it may go to another endpoint.
     /// - Parameters:
     ///   - eligible: Who can do it at all, such as those with a verified replica of the key.
@@ -153,21 +148,9 @@ package final class Router: Sendable {
         board.letGo(&call, at: now)
     }
 
-    /// Records a wait outside of a call, as for a step of a stream, and returns whether its HSMs are absent.
-    package func recordAbsence(after wait: ConfirmationWait, at now: Instant) -> Bool {
-        board.recordAbsence(after: wait, at: now)
-    }
-
     /// Records that the HSM at this position has taken part in a comparison.
     package func confirmed(_ type: CallType, on position: Int) {
         for route in device(at: position) { board.cells[route].presence.clear(type) }
-    }
-
-    /// Records an error outside of a call, as in a step of a stream, and returns whether to ask its route again.
-    package func shouldRepeat(after error: RouteError, of type: CallType, in errors: inout ErrorStreak)
-        -> Bool
-    {
-        board.shouldRepeat(after: error, of: type, in: &errors)
     }
 
     /// Whether one of these routes has completed a call since `time`, or is saturated.

@@ -292,7 +292,7 @@ struct CallDriver<Plan: CallPlan> {
 extension Operation {
     /// The most bytes of the reply that is expected; one that is longer is rare and may be refused on the
     /// way.
-    var replyEstimate: Int {
+    fileprivate var replyEstimate: Int {
         let most = 1_024 + 16_384
         return switch self {
         case .data(.encrypt, _, _, let input, _), .data(.decrypt, _, _, let input, _): most + input.count

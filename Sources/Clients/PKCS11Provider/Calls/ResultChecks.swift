@@ -190,7 +190,7 @@ extension KeySource {
     }
 
     /// False if correct HSMs may give a session key different values.
-    var isSameOnEveryHSM: Bool {
+    fileprivate var isSameOnEveryHSM: Bool {
         guard case .session(let object) = self else { return true }
         let recipe = object.recipe.withLock { $0 }
         if recipe.mechanism != nil, let creation = recipe.operation(ObjectReference.placeholders(2)),

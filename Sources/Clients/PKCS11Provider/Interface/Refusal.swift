@@ -9,32 +9,14 @@ internal import OperationWire
 /// A return value other than CKR_OK.
 struct Refusal: Error, Equatable {
     let code: CK_RV
-    /// The request crashed a token host.
-    private(set) var isCrash = false
-    /// The code blames the input for a device error, which another HSM has to confirm.
-    private(set) var isInferred = false
-    /// The HSM has rejected the input, but had no capacity for its test with valid input.
-    private(set) var isUntested = false
-    /// A second HSM is available but has not confirmed the result, so it must not be used unchecked.
-    private(set) var withholdsResult = false
-    /// Only one HSM has computed a result that requires two.
-    private(set) var isUnconfirmed = false
-    /// It comes from the policy or the replica of one HSM, and another may allow the request.
-    var concernsOneHSM = false
     /// The cause, where the code does not tell it. It must hold no secret.
-    private(set) var reason: String?
-    /// Who gave the code; nil for this provider.
-    private(set) var origin: OperationReply.Origin?
-    private(set) var hsm: String?
+    let reason: String?
+    /// Set if a call to the HSMs has failed. Decisions use this, because many failures share one code.
+    var cause: CallError?
 
-    /// Set if a call of the engine has failed.
-    var cause: CallError? {
-        didSet {
-            (origin, hsm) = (cause?.reply?.origin, cause?.reply?.hsm)
-            (isCrash, withholdsResult) = (failure == .crashedHosts, failure == .confirmationOverdue)
-        }
-    }
     var failure: CallFailure? { cause?.failure }
+    /// Who gave the code; nil for this provider.
+    var origin: OperationReply.Origin? { cause?.reply?.origin }
 
     init(_ code: CK_RV, _ reason: String? = nil) {
         self.code = code
@@ -50,38 +32,8 @@ struct Refusal: Error, Equatable {
             "key '\(key.label)' was not created with this use, or is not active; see 'hsmcluster keys show'")
     }
 
-    init(_ reply: OperationReply) {
-        code = CK_RV(clamping: reply.returnValue)
-        (isInferred, isUntested) = (reply.isInferred, reply.isUntestedRejection)
-        (reason, origin) = (reply.reason, reply.origin)
-    }
-
-    func from(_ hsm: String) -> Refusal {
-        var refusal = self
-        refusal.hsm = hsm
-        return refusal
-    }
-
-    var withholdingResult: Refusal {
-        var refusal = self
-        refusal.withholdsResult = true
-        return refusal
-    }
-
-    /// Without the marks that ask for another HSM.
-    var final: Refusal {
-        var refusal = Refusal(code, reason)
-        refusal.origin = origin
-        return refusal
-    }
-
-    /// The explanation has no effect on how a failure is handled.
-    static func == (left: Self, right: Self) -> Bool {
-        (left.code, left.isCrash, left.isInferred, left.concernsOneHSM)
-            == (right.code, right.isCrash, right.isInferred, right.concernsOneHSM)
-    }
-
-    var isAboutLength: Bool { code == CKR_DATA_LEN_RANGE || code == CKR_ENCRYPTED_DATA_LEN_RANGE }
+    /// Whether the application gets the same return value.
+    static func == (left: Self, right: Self) -> Bool { left.code == right.code }
 
     static let arguments = Refusal(CKR_ARGUMENTS_BAD)
     static let parameter = Refusal(CKR_MECHANISM_PARAM_INVALID)
@@ -95,46 +47,11 @@ struct Refusal: Error, Equatable {
     static let writeProtected = Refusal(CKR_TOKEN_WRITE_PROTECTED)
     static let readOnly = Refusal(CKR_SESSION_READ_ONLY)
     static let device = Refusal(CKR_DEVICE_ERROR)
-    static let crash = {
-        var refusal = Refusal(
-            CKR_DEVICE_ERROR,
-            "a call crashed the HSM's module in two token hosts and was not sent to another. Check the call's "
-                + "mechanism and parameters; the audit log has details under token-host.crash")
-        refusal.isCrash = true
-        return refusal
-    }()
-    /// For a result that needs a second HSM and has none.
-    static let unconfirmed: Refusal = {
-        var refusal = Refusal(
-            CKR_DEVICE_ERROR,
-            "a result was refused because no second HSM confirmed it, as the cluster's resultChecks setting "
-                + "requires. Two HSMs in service must have the key and the mechanism")
-        refusal.isUnconfirmed = true
-        return refusal
-    }()
-    static let confirmationOverdue = Refusal(
-        CKR_DEVICE_ERROR,
-        "a result was refused because the HSM that must confirm it is busy or slow. Repeat the call. If this "
-            + "recurs, use fewer threads, or raise deadline-milliseconds in provider.conf"
-    ).withholdingResult
-    static let comparisonInterrupted = Refusal(
-        CKR_DEVICE_ERROR,
-        "a multi-part operation was interrupted on one of the two HSMs that check it, and its input is too long "
-            + "for the provider to send again. Repeat the operation"
-    ).withholdingResult
-    static let untestedRejection = Refusal(
-        CKR_DEVICE_MEMORY,
-        "an HSM has rejected the input, but is too busy or too full to show that it accepts valid input. Repeat "
-            + "the call")
-    static let disputedInput = Refusal(CKR_DEVICE_ERROR, "one HSM has rejected input that another accepts")
-    static let loginWithdrawn = Refusal(
-        CKR_USER_NOT_LOGGED_IN, "the login is no longer accepted; the audit log has the cause")
     /// The same for every cause, so that it does not reveal which users exist.
     static let loginRejected = Refusal(
         CKR_PIN_INCORRECT,
         "the user or the password is wrong, or the user may not use this partition from this client; "
             + "the audit log has the cause")
-    static let busy = Refusal(CKR_DEVICE_MEMORY)
     static let dataLength = Refusal(CKR_DATA_LEN_RANGE)
     static let unsupported = Refusal(CKR_FUNCTION_NOT_SUPPORTED)
 }
@@ -187,23 +104,10 @@ enum ProviderLimits {
     static let latePatience = Duration.seconds(30)
     /// How long an answer is waited for that nobody needs.
     static let tellPatience = Duration.milliseconds(50)
-    /// How long a password may take to be checked at least, in milliseconds.
-    static let loginMilliseconds: UInt32 = 5_000
     /// Random bytes that a probe asks for.
     static let probeBytes: UInt32 = 16
-    /// How long a request to the cluster (token objects) may take, in nanoseconds: a key is made, copied and proved.
-    static let clusterNanoseconds: Int64 = 30_000_000_000
-    /// How long an endpoint may look for prime numbers before another one does so, too.
-    static let primePatience = Duration.seconds(5)
-    /// Packaging a session key and restoring it take dozens of HSM requests, so a call may use this many deadlines.
-    static let packagingDeadlines = 5
-    static let restoreDeadlines = 3
-    /// How long a token host is waited for that passes such a request on, in nanoseconds.
-    static let clusterExchangeNanoseconds: Int64 = 1_000_000_000
     /// How long a call waits for one reply of a token host that passes a change on to the cluster.
     static let changeRequestTimeout: Duration = .seconds(1)
-    /// The first and the longest pause before the outcome is asked for again, in nanoseconds.
-    static let clusterPauseNanoseconds: (first: Int64, longest: Int64) = (2_000_000, 50_000_000)
     /// How long the node of this machine may lag behind the cluster before a call ends all the same, in nanoseconds.
     static let directoryLagNanoseconds: Int64 = 5_000_000_000
     /// How long that takes as a rule; then other nodes are asked for theirs.

@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -36,7 +37,7 @@ extension Library {
             return try hashPrefix(of: source, session: session, in: view)
         }
         let zeros = [UInt8](repeating: 0, count: codebook.blockBytes)
-        let done = try perform(session: session, in: view, sources: [source]) { references in
+        let done = try perform(ProviderCall(session: session, view: view, keys: [source])) { references in
             .data(
                 .encrypt, key: references[0], WireMechanism(codebook.mechanism, .none), input: zeros,
                 signature: [])
@@ -53,7 +54,7 @@ extension Library {
             var operation = ActiveOperation(
                 function: .digest, mechanism: FlatMechanism(mechanism: WireMechanism(CKM.SHA_1, .none)))
             defer { self.abandon(operation, session) }
-            _ = try self.advanceStream(&operation, by: .key(source), &state, session)
+            _ = try self.advance(&operation, by: .key(source), &state, session)
             let hash = try self.advance(&operation, by: .end(signature: []), &state, session)
             return Array(hash.prefix(Self.checkValueBytes))
         }

@@ -7,7 +7,7 @@ internal import Synchronization
 // Sign, verify, encrypt, decrypt and digest (PKCS#11 v2.40 §5.8 to §5.12). C_…Init costs nothing: it is sent together
 // with the data. Pieces of a signature or a digest are kept and sent as one operation, up to
 // `ProviderLimits.pieceBytes`. Beyond that, the provider hashes them if it can (Prehashing.swift). Otherwise, and for
-// encryption in pieces, the operation runs as a stream on one endpoint (Streams.swift). Pieces that give no output
+// encryption in pieces, the operation runs as a stream on one endpoint (StreamSteps.swift). Pieces that give no output
 // are still sent in batches (StepSize.swift).
 
 extension DataFunction {
@@ -34,7 +34,7 @@ extension ActiveOperation {
     }
 
     /// The whole input of an operation without such output, as long as none of it has been sent or hashed.
-    var bufferedInput: [UInt8]? { stream == nil && !givesOutputOnTheWay ? kept?.tail.bytes : nil }
+    var bufferedInput: [UInt8]? { !hasStream && !givesOutputOnTheWay ? kept?.tail.bytes : nil }
 }
 
 extension Library {
@@ -94,7 +94,7 @@ extension Library {
                         let result = try self.encrypt(operation, pending.input, &state, session)
                         (pending.output, pending.parameterOutputs) = (result.bytes, result.outputs)
                     } else {
-                        pending.output = try self.compute(&operation, data, signature: [], &state, session)
+                        pending.output = try self.compute(operation, data, signature: [], &state, session)
                     }
                 } catch { throw self.end(function, &state, error) }
                 operation.pending = pending
@@ -108,19 +108,19 @@ extension Library {
         _ session: Session, _ data: UnsafeBufferPointer<UInt8>, signature: UnsafeBufferPointer<UInt8>
     ) throws(Refusal) {
         try session.with { state throws(Refusal) in
-            var operation = try state.operation(.verify)
+            let operation = try state.operation(.verify)
             guard !operation.isMultipart else { throw .operationActive }
             state.operations[.verify] = nil
             guard signature.count <= OperationLimits.attributeBytes else {
                 throw Refusal(CKR_SIGNATURE_LEN_RANGE)
             }
-            _ = try self.compute(&operation, data, signature: Array(signature), &state, session)
+            _ = try self.compute(operation, data, signature: Array(signature), &state, session)
         }
     }
 
     /// Does the whole operation in one message, or in pieces when it is longer than a message.
     private func compute(
-        _ operation: inout ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, signature: [UInt8],
+        _ operation: ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, signature: [UInt8],
         _ state: inout SessionState, _ session: Session
     ) throws(Refusal) -> [UInt8] {
         let function = operation.function
@@ -130,13 +130,11 @@ extension Library {
         }
         guard function != .signRecover, function != .verifyRecover, data.count <= ProviderLimits.callBytes
         else { throw .dataLength }
-        // All of it is here, so it can begin anew where an endpoint is lost on the way.
-        for _ in 0..<Self.longAttempts {
-            do throws(Refusal) {
-                return try inPieces(&operation, data, signature: signature, &state, session)
-            } catch { guard error == .device else { throw error } }
-        }
-        throw .device
+        var operation: ActiveOperation = operation
+        operation.kept = KeptInput(borrowing: data)
+        defer { abandon(operation, session) }
+        let output = try takeAll(&operation, data, &state, session)
+        return try output + finish(&operation, signature: signature, &state, session)
     }
 
     /// An encryption adds a block or a tag.
@@ -155,20 +153,6 @@ extension Library {
         }
     }
 
-    private func inPieces(
-        _ original: inout ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, signature: [UInt8],
-        _ state: inout SessionState, _ session: Session
-    ) throws(Refusal) -> [UInt8] {
-        var operation = original
-        defer {
-            abandon(operation, session)
-            original.crashedRoutes = operation.crashedRoutes
-            original.blamingHSMs = operation.blamingHSMs
-        }
-        let output = try takeAll(&operation, data, &state, session)
-        return try output + finish(&operation, signature: signature, &state, session)
-    }
-
     /// Takes input of any length; gives what comes out on the way.
     private func takeAll(
         _ operation: inout ActiveOperation, _ data: UnsafeBufferPointer<UInt8>, _ state: inout SessionState,
@@ -181,7 +165,7 @@ extension Library {
             var piece = Array(rest.prefix(ProviderLimits.pieceBytes))
             defer { piece.wipe() }
             rest = rest.dropFirst(piece.count)
-            operation.stepSize.largestPiece = max(operation.stepSize.largestPiece, piece.count)
+            operation.streams.size.largestPiece = max(operation.streams.size.largestPiece, piece.count)
             if operation.givesOutputOnTheWay {
                 output += try advance(&operation, by: .update(piece), &state, session)
             } else {
@@ -190,9 +174,6 @@ extension Library {
         }
         return output
     }
-
-    /// How often an operation that is longer than a message is begun.
-    private static var longAttempts: Int { 3 }
 
     /// - Parameter hsm: The HSM to try first.
     func oneMessage(
@@ -212,15 +193,15 @@ extension Library {
         _ operation: ActiveOperation, _ input: [UInt8], signature: [UInt8], preferring hsm: String? = nil,
         _ session: Session, in view: DirectoryView
     ) throws(Refusal) -> OperationReply.Body {
-        let hasKey = operation.key != nil
-        return try perform(
-            session: session.handle, in: view, sources: operation.sources, using: operation.mechanism,
-            preferring: hsm.map { view.routes(toHSMs: [$0]) }
-        ) { references in
+        let call: ProviderCall = ProviderCall(
+            session: session.handle, view: view, keys: operation.sources, mechanism: operation.mechanism,
+            preferred: hsm.map { view.table.routes(toHSMs: [$0]) })
+        let (function, mechanism, hasKey) = (operation.function, operation.mechanism, operation.key != nil)
+        return try perform(call) { references in
             .data(
-                operation.function, key: hasKey ? references[0] : nil,
-                operation.mechanism.wire(references.dropFirst(hasKey ? 1 : 0)), input: input,
-                signature: signature)
+                function, key: hasKey ? references[0] : nil,
+                mechanism.wire(references.dropFirst(hasKey ? 1 : 0)),
+                input: input, signature: signature)
         }.reply.body
     }
 
@@ -257,7 +238,7 @@ extension Library {
             do throws(Refusal) {
                 operation.prehash = nil
                 try self.sendBatch(of: &operation, &state, session)
-                _ = try self.advanceStream(&operation, by: .key(source), &state, session)
+                _ = try self.advance(&operation, by: .key(source), &state, session)
                 state.operations[.digest] = operation
             } catch {
                 state.operations[.digest] = operation
@@ -272,17 +253,17 @@ extension Library {
     ) throws(Refusal) {
         if let count = operation.bufferedInput?.count {
             if count + piece.count <= ProviderLimits.pieceBytes {
-                _ = operation.kept?.append(piece, within: replayBudget)
+                _ = operation.kept?.append(.update(piece), within: replayBudget)
                 return
             }
             try beginPrehash(&operation, &state, session)
         }
         // A batch ends where a piece does, because some tokens accept only whole blocks.
-        if operation.stream == nil || operation.batch.count + piece.count > ProviderLimits.pieceBytes {
+        if !operation.hasStream || operation.batch.count + piece.count > ProviderLimits.pieceBytes {
             try sendBatch(of: &operation, &state, session)
         }
         // Without a stream, the piece either begins one or is only hashed here.
-        guard operation.stream != nil else { return try send(piece: piece, of: &operation, &state, session) }
+        guard operation.hasStream else { return try send(piece: piece, of: &operation, &state, session) }
         operation.batch.append(piece[...])
         if operation.batch.count == ProviderLimits.pieceBytes
             || clock.now().nanoseconds >= operation.batchDueAt
@@ -353,10 +334,14 @@ extension Library {
             do throws(Refusal) {
                 return try oneMessage(operation, input, signature: signature, &state, session)
             } catch {
-                // Other device errors include disputed results, which a second attempt must not hide.
+                guard let cause = error.cause else { throw error }
                 let wasSlow = input.count > StepSize.initialBytes && (clock.now() - start) * 2 >= deadline
-                if error != .device || wasSlow { operation.stepSize.noteFailure(of: input.count) }
-                guard operation.stepSize.reduce(after: error) else { throw error }
+                operation.streams.size.noteFailure(of: input.count)
+                guard
+                    StepSize.mayBlameSize(UInt64(error.code)) || cause.failure == .busy
+                        || cause.isOutage && wasSlow,
+                    operation.streams.size.reduce()
+                else { throw error }
             }
         }
         try sendBatch(of: &operation, &state, session)

@@ -1,5 +1,6 @@
 internal import CCryptoki
 internal import ClusterModel
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 internal import TransportSecurity
@@ -151,14 +152,14 @@ extension Library {
             return try advance(&operation, by: step, &state, session)
         }
         var streamed: [UInt8]?
-        if operation.stream != nil || operation.kept != nil {
-            let hasBegun = operation.stream != nil
+        if operation.hasStream || operation.kept != nil {
+            let hasBegun = operation.hasStream
             do throws(Refusal) {
                 streamed = try advance(&operation, by: step, &state, session)
             } catch {
                 // Only an HSM can tell whether the mechanism is allowed.
-                guard hasBegun, error == .device || error == .busy else { throw error }
-                (operation.stream, operation.kept) = (nil, nil)
+                guard hasBegun, error.cause?.isOutage == true else { throw error }
+                operation.kept = nil
             }
         }
         switch step {

@@ -17,6 +17,10 @@ struct InputBuffer: Sendable {
     /// Nil until it is needed, so that a single-part operation allocates nothing.
     private var storage: Storage?
 
+    init() {}
+
+    init(_ bytes: [UInt8]) { storage = Storage(bytes) }
+
     /// A caller that holds these longer than the buffer must wipe them.
     var bytes: [UInt8] { storage?.bytes ?? [] }
     var count: Int { bytes.count }

@@ -34,7 +34,7 @@ struct KeptInput: Sendable {
 
         deinit { budget.release(input.count) }
 
-        var step: StreamStep { key.map { .key($0) } ?? .update(input.bytes) }
+        var step: (StreamStep, InputBuffer) { (key.map { .key($0) } ?? .update(input.bytes), input) }
     }
 
     private var entries: [Entry] = []
@@ -45,37 +45,62 @@ struct KeptInput: Sendable {
     /// The keys that were digested.
     private(set) var keys: [KeySource] = []
 
-    /// The steps that repeat the input. Data is cut into whole pieces, because some tokens accept only whole blocks.
-    var steps: [StreamStep] {
-        entries.map { $0.step } + (tail.isEmpty ? [] : [.update(tail.bytes)])
+    /// The address of the whole input in the application's memory. Only the tail is copied then, and there is no limit.
+    private var borrowed: UInt?
+
+    init() {}
+
+    /// For a single-part call, whose input stays valid until it returns. All of it must be appended in order.
+    init(borrowing input: UnsafeBufferPointer<UInt8>) { borrowed = UInt(bitPattern: input.baseAddress) }
+
+    private var closedSteps: Int {
+        borrowed == nil ? entries.count : (count - tail.count) / ProviderLimits.pieceBytes
     }
 
-    /// False if the input has become too long. This value is then incomplete and must be dropped.
-    mutating func append(_ piece: [UInt8], within budget: ReplayBudget) -> Bool {
-        count += piece.count
-        guard count <= ProviderLimits.replayBytes else { return false }
-        var rest = piece[...]
-        while !rest.isEmpty {
-            guard tail.count < ProviderLimits.pieceBytes || closeTail(within: budget) else { return false }
-            let part = rest.prefix(ProviderLimits.pieceBytes - tail.count)
-            tail.append(part)
-            rest = rest.dropFirst(part.count)
+    /// How many steps repeat the input. Data is cut into whole pieces, because some tokens accept only whole blocks.
+    var stepCount: Int { closedSteps + (tail.isEmpty ? 0 : 1) }
+
+    /// A step with the buffer that erases its bytes. Nil after the last one.
+    func step(at index: Int) -> (StreamStep, InputBuffer)? {
+        guard index < closedSteps else { return index < stepCount ? (.update(tail.bytes), tail) : nil }
+        guard let borrowed else { return entries[index].step }
+        let start: UnsafePointer<UInt8>? = UnsafePointer(
+            bitPattern: borrowed + UInt(index * ProviderLimits.pieceBytes))
+        let piece: InputBuffer = InputBuffer(
+            Array(UnsafeBufferPointer(start: start, count: ProviderLimits.pieceBytes)))
+        return (.update(piece.bytes), piece)
+    }
+
+    /// False if the input would become too long, in which case nothing is appended.
+    /// - Parameter step: At most one piece.
+    mutating func append(_ step: StreamStep, within budget: ReplayBudget) -> Bool {
+        switch step {
+        case .update(let piece):
+            let room: Int = ProviderLimits.pieceBytes - tail.count
+            if borrowed == nil {
+                guard count + piece.count <= ProviderLimits.replayBytes,
+                    piece.count <= room || budget.reserve(ProviderLimits.pieceBytes)
+                else { return false }
+            }
+            count += piece.count
+            tail.append(piece.prefix(room))
+            guard piece.count > room else { return true }
+            closeTail(reservedIn: budget)
+            tail.append(piece.dropFirst(room))
+        case .key(let key):
+            if !tail.isEmpty {
+                guard budget.reserve(tail.count) else { return false }
+                closeTail(reservedIn: budget)
+            }
+            entries.append(Entry(key: key, budget))
+            keys.append(key)
+        case .end: break
         }
         return true
     }
 
-    /// The same for C_DigestKey.
-    mutating func append(_ key: KeySource, within budget: ReplayBudget) -> Bool {
-        guard tail.isEmpty || closeTail(within: budget) else { return false }
-        entries.append(Entry(key: key, budget))
-        keys.append(key)
-        return true
-    }
-
-    private mutating func closeTail(within budget: ReplayBudget) -> Bool {
-        guard budget.reserve(tail.count) else { return false }
-        entries.append(Entry(input: tail, budget))
+    private mutating func closeTail(reservedIn budget: ReplayBudget) {
+        if borrowed == nil { entries.append(Entry(input: tail, budget)) }
         tail = InputBuffer()
-        return true
     }
 }

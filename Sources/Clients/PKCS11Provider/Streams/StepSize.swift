@@ -1,4 +1,5 @@
-internal import CCryptoki
+internal import ClusterModel
+internal import Failover
 
 // Batches and replays merge the application's pieces. An HSM may reject such a size, or it or the network may need
 // longer than the deadline, although the original pieces would have worked. Merged input is therefore sent in steps
@@ -20,7 +21,7 @@ struct StepSize: Sendable {
     /// All steps so far, and their time beyond `fastest`. A single step can profit from a traffic shaper's burst.
     private var transferred: (bytes: Double, nanoseconds: Double) = (0, 1)
     private var hasMergedStepFailed = false
-    private var isReduced = false
+    var isReduced = false
 
     /// The size of the next step, when `count` bytes remain to be sent.
     func next(of count: Int) -> Int {
@@ -28,9 +29,6 @@ struct StepSize: Sendable {
         let own = max(largestPiece / Self.unitBytes, 1) * Self.unitBytes
         return min(count, isReduced ? own : max(own, bytes))
     }
-
-    /// Call for each new stream, whose route may be slower.
-    mutating func restart() { (bytes, fastest) = (Self.initialBytes, .max) }
 
     /// Both times are in nanoseconds.
     mutating func noteSuccess(of count: Int, elapsed: Int64, deadline: Int64) {
@@ -48,15 +46,17 @@ struct StepSize: Sendable {
     /// Forgets the failures before a step that has succeeded on another route.
     mutating func noteRecovery() { hasMergedStepFailed = false }
 
-    /// Changes to the application's own size. False if that cannot help against this error.
-    mutating func reduce(after refusal: Refusal) -> Bool {
-        let suspects: [Refusal] = [.device, .busy, .arguments, Refusal(CKR_DATA_INVALID)]
-        guard hasMergedStepFailed, !isReduced, refusal.isAboutLength || suspects.contains(refusal) else {
-            return false
-        }
+    /// Changes to the application's own size. False if no merged input has failed, or if it has that size already.
+    mutating func reduce() -> Bool {
+        guard hasMergedStepFailed, !isReduced else { return false }
         isReduced = true
         return true
     }
 
-    private func isMerged(_ count: Int) -> Bool { count > max(largestPiece, Self.unitBytes) }
+    /// Whether HSMs use this return value for a piece that is too large.
+    static func mayBlameSize(_ value: UInt64) -> Bool {
+        CKR.isAboutLength(value) || value == CKR.ARGUMENTS_BAD || value == CKR.DATA_INVALID
+    }
+
+    func isMerged(_ count: Int) -> Bool { count > max(largestPiece, Self.unitBytes) }
 }

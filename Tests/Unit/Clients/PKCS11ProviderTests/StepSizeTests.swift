@@ -37,11 +37,10 @@ struct StepSizeTests {
         var size = StepSize()
         size.largestPiece = 1_000
         size.noteFailure(of: 1_000)
-        var outcomes = [size.reduce(after: .dataLength)]
+        var outcomes = [size.reduce()]
         size.noteFailure(of: 2_000)
-        outcomes += [Refusal.crash, .keyHandle, .dataLength, .dataLength].map { size.reduce(after: $0) }
-        #expect(outcomes == [false, false, false, true, false])
-        size.restart()
+        outcomes += [size.reduce(), size.reduce()]
+        #expect(outcomes == [false, true, false])
         #expect([1_000, 1_001, 262_144].map(size.next) == [1_000, 896, 896])
     }
 }

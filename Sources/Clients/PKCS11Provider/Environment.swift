@@ -9,6 +9,7 @@ struct Environment: Sendable {
     var clock: any CallClock = SystemClock()
     /// For request IDs and for spreading processes over nodes.
     var random: @Sendable () -> UInt64 = { UInt64.random(in: 0 ... .max) }
+    var logDisagreement: @Sendable (Instant) -> Void = { Notice.disagreement(at: $0) }
     var planted: Planted = Planted()
 }
 

@@ -309,7 +309,7 @@ extension EndpointBoard {
             // With another one under way there is nothing to gain from a second try here.
             // The exception is a session that was never set up: a route's first use always needs a login.
             let isStale = disposition == .reopenSession
-            guard deviceCount(call.inFlight) < call.width || isStale && attempt.isHedge else {
+            guard deviceCount(call.inFlight) < call.width || isStale else {
                 return call.failed.insert(attempt.endpoint)
             }
             call.pending = isStale ? .reopen(attempt.endpoint) : .retry(attempt.endpoint)

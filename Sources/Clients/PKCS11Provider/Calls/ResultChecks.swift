@@ -155,7 +155,7 @@ extension Library {
 
     /// Returns the receipts of a disputed call to their token hosts. Waits, because the application may exit next.
     func report(dispute receipts: [(route: Int, receipt: [UInt8])], of view: DirectoryView) {
-        Notice.disagreement(at: clock.now())
+        environment.logDisagreement(clock.now())
         for (route, receipt) in receipts where !receipt.isEmpty {
             let call: ProviderCall = ProviderCall(view: view)
                 .bound(to: route, within: view.router.settings.hedgeAfter, from: clock.now())

@@ -106,7 +106,10 @@ package struct CallEngine {
         routing.isKnownRandomized = call.check.isKnownRandomized
         if call.check.isOptional { routing.makeOptional(at: now) }
         if call.check.isConfirmation { routing.makeConfirmation(isRequired: false, at: now) }
-        if call.crashes.isAtLimit { conclusion = .fail(CallError(.crashedHosts)) }
+        guard call.crashes.isAtLimit else { return }
+        // A stream that has survived the crashes shows that the other HSM's module was their cause.
+        routing.skip(call.crashes.devices)
+        if call.resumed.isEmpty { conclusion = .fail(CallError(.crashedHosts)) }
     }
 
     package var deadline: Instant { routing.deadline }
@@ -373,8 +376,9 @@ package struct CallEngine {
         if 2 * logins.rejecting.count > call.eligible.count {
             return changes.qualifying(CallError(.loginWithdrawn))
         }
-        if call.retry.isSequential, case .allFailed = failure, let latest = errors.latest {
-            return changes.qualifying(latest)
+        if call.retry.isSequential, case .allFailed = failure {
+            return changes.qualifying(
+                errors.errorOfSequence(canRecreateKeys: call.canRecreateKeys) ?? CallError(failure))
         }
         return changes.qualifying(errors.error(for: failure, canRecreateKeys: call.canRecreateKeys))
     }

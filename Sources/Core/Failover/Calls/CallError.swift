@@ -142,6 +142,16 @@ struct ErrorHistory {
         }
     }
 
+    /// The error after each route has had its attempt. Nil if they have only been unavailable.
+    func errorOfSequence(canRecreateKeys: Bool) -> CallError? {
+        if let unsuitable { return unsuitable }
+        let value: UInt64? = latest?.reply?.returnValue
+        let isKeyLost: Bool =
+            latest?.failure == .missingKey || value == CKR.KEY_HANDLE_INVALID
+            || value == CKR.OBJECT_HANDLE_INVALID && !canRecreateKeys
+        return isKeyLost || latest?.failure == .busy || latest?.reply?.isAboutDevice == true ? latest : nil
+    }
+
     /// The error of a working HSM, if it says more than the last failure of a route, such as a missing first login.
     private func preferred(to last: Classification?, as failure: CallFailure) -> CallError? {
         last?.failureClass == .staleSession || isFromPolicy

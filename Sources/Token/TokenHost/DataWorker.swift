@@ -478,7 +478,6 @@ final class DataWorker: RingWorker {
             return .number(
                 UInt64(try ownSession().session.size(of: try find(reference, client, .objectHandle))))
         case .diversify(let identity, let algorithm, let requests, let reveals):
-            guard client.isNode(among: service.nodes) else { throw DataRefusal(.functionNotSupported) }
             usedKey = (identity, requests.count)
             return .derived(try derive(identity, algorithm, requests, reveals))
         case .streamBegin, .streamUpdate, .streamUpdateKey, .streamEnd, .streamRest, .streamAbandon:

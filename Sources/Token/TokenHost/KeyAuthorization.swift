@@ -2,29 +2,22 @@ import ClusterModel
 import OperationWire
 import PKCS11
 
-// The allow list for keys. Every object that a request names, including those in mechanism parameters, is checked here
-// before the module sees the request. The HSM cannot do this for cluster keys: replicas that serve as a source for
-// replication are extractable there, and so is every key derived from them.
+// Enforces `KeyRules` on the data path. Every object that a request names, including those in mechanism parameters, is
+// checked here before the module sees the request. The HSM cannot do this for cluster keys: replicas that serve as a
+// source for replication are extractable there, and so is every key derived from them.
 
-/// The role of an object in a request.
-private enum KeyRole {
-    /// The key of a cryptographic function, which needs the attribute `permission` (CKA_SIGN and so on).
-    case key(permission: UInt64, mechanism: UInt64)
-    case parameter, digested, wrapped, copied, modified, offered
-    case inspected(revealsKey: Bool)
-
+extension KeyRole {
     /// What a session key's provenance must permit; nil if the request reveals nothing about the key.
-    var use: UInt64? {
+    fileprivate var use: UInt64? {
         switch self {
         case .key(let permission, _): permission
-        case .parameter, .digested, .wrapped, .copied, .offered, .inspected(revealsKey: true):
-            CKA.EXTRACTABLE
         case .modified, .inspected(revealsKey: false): nil
+        default: CKA.EXTRACTABLE
         }
     }
 
     /// How a denial is recorded; nil if the request does not use the key.
-    var name: String? {
+    fileprivate var name: String? {
         switch self {
         case .key(let permission, _): CKA.name(of: permission)?.dropFirst("CKA_".count).lowercased()
         case .parameter: "parameter"
@@ -32,6 +25,8 @@ private enum KeyRole {
         case .wrapped: "export"
         case .copied, .offered: "copy"
         case .modified, .inspected: nil
+        // No request of an application has these roles.
+        case .sessionKeySource, .diversification, .cardKey, .masterKeyImport, .auditSignature: nil
         }
     }
 }
@@ -52,19 +47,16 @@ struct Authorization {
 }
 
 extension DataWorker {
-    /// Derivations whose result does not reveal the base key: triple DES and AES encryption of data, ECDH, and
-    /// SP 800-108 in counter mode.
-    private static let safeDerivations: Set<UInt64> = [
-        CKM.DES3_ECB_ENCRYPT_DATA, CKM.DES3_CBC_ENCRYPT_DATA, CKM.AES_ECB_ENCRYPT_DATA,
-        CKM.AES_CBC_ENCRYPT_DATA, CKM.ECDH1_DERIVE, CKM.ECDH1_COFACTOR_DERIVE, CKM.SP800_108_COUNTER_KDF,
-    ]
-    private static let keyIndigestible = ReturnValue(rawValue: UInt(CKR.KEY_INDIGESTIBLE))
+    private static let allUses: [ObjectAttribute] = (CKA.ENCRYPT...CKA.DERIVE).map {
+        ObjectAttribute($0, true)
+    }
 
     /// Throws unless the client may make this request.
     func authorize(_ request: OperationRequest, _ client: DataClient) throws(DataRefusal) -> Authorization {
         let isNode = client.isNode(among: service.nodes)
         if service.login.isRequired, !isNode { client.checkLogin(in: service.login.users) }
         let operation = request.operation
+        if case .diversify = operation, !isNode { throw DataRefusal(.functionNotSupported) }
         try checkMechanism(of: operation)
         let authorization = Authorization(
             operation: operation, isPrivate: client.isAboutPrivateThings(operation),
@@ -152,73 +144,66 @@ extension DataWorker {
             try authorize(provenance, for: use, client)
             return nil
         }
-        let rules = try rules(ofKey: identifier, for: client)
-        try check(key.role, rules)
-        if case .key(let permission, _) = key.role, !isNode, permission != CKA.VERIFY {
-            try checkMasterKeyUser(rules, client)
-        }
-        return rules
+        // Without a policy, any key may be a master key, and only the HSM limits its uses.
+        let slot = client.partition
+        let rules =
+            try visibleRules(ofKey: identifier, in: slot) ?? KeyRules(.master, Self.allUses, partition: slot)
+        // The list of users is behind a lock, so it is read only for a master key.
+        let caller = KeyCaller.client(
+            partition: slot, mayUseMasterKeys: isNode || rules.kind == .master && isMasterKeyUser(client))
+        if let denial = rules.denial(of: key.role, by: caller) { throw DataRefusal(denial: denial) }
+        return rules.attributes
     }
 
     /// The uses and restrictions of a cluster key. Nil if this token host was started by an older node, which
     /// publishes no policy. A key of another partition is treated like one that does not exist.
     func rules(ofKey identifier: [UInt8], for client: DataClient) throws(DataRefusal) -> [ObjectAttribute]? {
+        try visibleRules(ofKey: identifier, in: client.partition)?.attributes
+    }
+
+    private func visibleRules(ofKey identifier: [UInt8], in slot: SlotNumber) throws(DataRefusal) -> KeyRules?
+    {
         guard let policy = service.policy else { return nil }
-        let slot = client.partition
+        let caller = KeyCaller.client(partition: slot, mayUseMasterKeys: false)
         let rules = policy.wait { policy in
-            policy.keys[identifier].flatMap {
-                $0.partition == slot && !$0.flag(CKA.destroyedRule) ? $0 : nil
+            policy.rules(ofKey: identifier).flatMap {
+                $0.denial(of: .inspected(revealsKey: false), by: caller) == nil ? $0 : nil
             }
         }
         guard let rules else { throw .keyHandle }
         return rules
     }
 
-    /// Whatever a master key computes can be a card key.
-    private func checkMasterKeyUser(_ rules: [ObjectAttribute]?, _ client: DataClient) throws(DataRefusal) {
-        guard rules?.flag(CKA.masterKeyRule) == true,
-            let allowed = service.policy?.access.masterKeyUsers
-        else { return }
-        guard service.login.isRequired, let user = client.user, allowed.contains(user) else {
-            throw .masterKeyUser
-        }
+    private func isMasterKeyUser(_ client: DataClient) -> Bool {
+        guard let allowed = service.policy?.access.masterKeyUsers else { return true }
+        return service.login.isRequired && client.user.map { allowed.contains($0) } == true
     }
+}
 
-    private func check(_ role: KeyRole, _ rules: [ObjectAttribute]?) throws(DataRefusal) {
-        switch role {
-        case .key(let permission, let mechanism):
-            if let rules, !rules.flag(permission) {
-                throw .notPermitted(
-                    rules.keyState == .active
-                        ? "the key does not have \(CKA.name(of: permission) ?? "this use")"
-                        : "the key is \(rules.keyState.rawValue)")
-            }
-            guard
-                permission != CKA.DERIVE || Self.safeDerivations.contains(mechanism)
-                    || service.policy?.current.allowedDerivations.contains(mechanism) == true
-            else {
-                throw .notPermitted(
+extension DataRefusal {
+    fileprivate init(denial: KeyDenial) {
+        self =
+            switch denial {
+            case .reserved, .otherPartition, .notActivated: .keyHandle
+            case .state(let state): .notPermitted("the key is \(state.rawValue)")
+            case .missingUse(let use):
+                .notPermitted("the key does not have \(CKA.name(of: use) ?? "this use")")
+            case .unsafeDerivation:
+                .notPermitted(
                     "this derivation could reveal the base key, and keyProtection in node.yaml does not allow it"
                 )
+            case .mechanismNotAllowed:
+                Self(.mechanismInvalid, "the mechanism is not in the key's CKA_ALLOWED_MECHANISMS")
+            case .masterKeyRestricted: .masterKeyUser
+            case .notCopyable: Self(.actionProhibited, "the key's CKA_COPYABLE is false")
+            case .notExtractable:
+                Self(.keyUnextractable, "the key is not extractable, or its partition does not allow export")
+            case .usedAsParameter: .notPermitted("a token key cannot be a mechanism parameter")
+            case .digested:
+                Self(ReturnValue(rawValue: UInt(CKR.KEY_INDIGESTIBLE)), "a token key cannot be digested")
+            case .changed: Self(.actionProhibited)
+            case .requiresKind, .alwaysAuthenticate, .unwrapTemplate: Self(.keyFunctionNotPermitted)
             }
-            guard rules?.allowedMechanisms?.contains(mechanism) != false else {
-                throw DataRefusal(
-                    .mechanismInvalid, "the mechanism is not in the key's CKA_ALLOWED_MECHANISMS")
-            }
-        case .copied:
-            guard rules?.value(CKA.COPYABLE) != [0] else {
-                throw DataRefusal(.actionProhibited, "the key's CKA_COPYABLE is false")
-            }
-        case .inspected: break
-        case .parameter: throw .notPermitted("a token key cannot be a mechanism parameter")
-        case .digested: throw DataRefusal(Self.keyIndigestible, "a token key cannot be digested")
-        case .wrapped:
-            guard rules?.flag(CKA.EXTRACTABLE) == true else {
-                throw DataRefusal(
-                    .keyUnextractable, "the key is not extractable, or its partition does not allow export")
-            }
-        case .modified, .offered: throw DataRefusal(.actionProhibited)
-        }
     }
 }
 
@@ -256,9 +241,15 @@ extension OperationWire.Operation {
         case .objectSize(let object): return [(object, .inspected(revealsKey: false))]
         case .destroyObject(let object), .setAttributes(let object, _): return [(object, .modified)]
         case .keep(_, _, let object): return [(object, .offered)]
+        case .diversify(let identity, let algorithm, let requests, _):
+            let key = ObjectReference.clusterKey(objectClass: CKO.SECRET_KEY, identifier: identity)
+            // A batch is checked once for each method.
+            return DiversificationMethod.allCases.compactMap { method in
+                requests.contains { $0.method == method } ? (key, .diversification(method, algorithm)) : nil
+            }
         // Steps of a multi-part operation are checked by `reauthorize`.
         case .streamUpdate, .streamEnd, .streamRest, .streamAbandon, .randomBytes, .seedRandom, .createObject,
-            .logIn, .logOut, .closeSession, .objects, .diversify, .clients, .cancel, .restore, .sealData,
+            .logIn, .logOut, .closeSession, .objects, .clients, .cancel, .restore, .sealData,
             .openData, .listObjects, .listPublicObjects, .reportResult, .report:
             return []
         }

@@ -68,28 +68,30 @@ extension DataWorker {
                 throw .observer
             }
         }
-        guard !provenance.sources.isEmpty, let keys = service.policy?.current.keys else { return }
+        guard !provenance.sources.isEmpty, let policy = service.policy?.current else { return }
         for source in provenance.sources {
-            guard let rules = keys[source.identifier] else {
+            guard var rules = policy.rules(ofKey: source.identifier) else {
                 // Applications destroy their own keys after deriving from them, as in an ephemeral key agreement.
                 if source.isMasterKey {
                     throw .notPermitted("the session key comes from a master key that was destroyed")
                 }
                 continue
             }
-            guard rules.partition == client.partition,
-                rules.keyState.permits(
-                    source.isUnwrappingKey ? CKA.UNWRAP : use, ofMasterKey: source.isMasterKey)
-            else {
-                throw .notPermitted(
-                    "the session key comes from a key that is no longer active in this partition")
-            }
-            guard source.isMasterKey, use != CKA.VERIFY,
-                let allowed = service.policy?.access.masterKeyUsers
-            else { continue }
-            guard !provenance.users.isEmpty, provenance.users.allSatisfy({ allowed.contains($0.name) }) else {
-                throw .masterKeyUser
-            }
+            // A destroyed application key is hidden from clients, but its session keys remain usable.
+            rules.kind = source.isMasterKey ? .master : .application
+            let caller = KeyCaller.client(
+                partition: client.partition,
+                mayUseMasterKeys: source.isMasterKey && areMasterKeyUsers(provenance.users))
+            let role = KeyRole.sessionKeySource(use: use, isUnwrappingKey: source.isUnwrappingKey)
+            guard let denial = rules.denial(of: role, by: caller) else { continue }
+            throw denial == .masterKeyRestricted
+                ? .masterKeyUser
+                : .notPermitted("the session key comes from a key that is no longer active in this partition")
         }
+    }
+
+    private func areMasterKeyUsers(_ users: Set<UserGrant>) -> Bool {
+        guard let allowed = service.policy?.access.masterKeyUsers else { return true }
+        return !users.isEmpty && users.allSatisfy { allowed.contains($0.name) }
     }
 }

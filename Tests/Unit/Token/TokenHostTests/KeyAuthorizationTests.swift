@@ -1,5 +1,6 @@
 import ClusterModel
 import OperationWire
+import RingLink
 import Testing
 
 // Requests go to the token host directly, so no check in the provider can hide a missing one there.
@@ -95,6 +96,33 @@ import Testing
             #expect(try application.code(.data(.decrypt, key: key, ecb, input: block, signature: [])) == 0x70)
             #expect(try application.code(.streamBegin(1, .decrypt, key: key, ecb)) == 0x70)
             #expect(try application.code(.copyObject(key, template: [])) == Number.actionProhibited)
+        }
+    }
+
+    @Test func diversificationIsHeldToTheRulesOfItsKey() async throws {
+        try await PolicyHost.with { host in
+            let master = [ObjectAttribute(CKA.masterKeyRule, true), derives]
+            let cmacOnly = master + [ObjectAttribute(CKA.ALLOWED_MECHANISMS, number: CKM.AES_CMAC)]
+            let suspended = master + [ObjectAttribute(CKA.stateRule, Array("suspended".utf8))]
+            let rows: [([ObjectAttribute]?, [DiversificationMethod], UInt64)] = [
+                (master, [.an10922, .ecbEncryptData], CKR.OK),
+                (cmacOnly, [.an10922], CKR.OK),
+                (cmacOnly, [.an10922, .ecbEncryptData], CKR.MECHANISM_INVALID),
+                (suspended, [.an10922], Number.functionNotPermitted),
+                ([derives], [.an10922], Number.functionNotPermitted),
+                ([ObjectAttribute(CKA.destroyedRule, true)], [.an10922], Number.keyHandleInvalid),
+                (nil, [.an10922], Number.keyHandleInvalid),
+            ]
+            let (node, application) = (try host.connect(as: nil), try host.connect())
+            node.client.noteOwnWork()
+            for (number, (rules, methods, expected)) in zip(UInt8(1)..., rows) {
+                _ = try await host.key(number, rules: rules)
+                let operation = OperationWire.Operation.diversify(
+                    identity: keySpecification(number).identity, algorithm: .aes256,
+                    methods.map { DiversificationRequest(method: $0, input: block) }, reveals: true)
+                #expect(try node.code(operation) == expected, "key \(number)")
+                #expect(try application.code(operation) == CKR.FUNCTION_NOT_SUPPORTED)
+            }
         }
     }
 

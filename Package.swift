@@ -118,7 +118,10 @@ add(
     .target(name: "KeyCatalog", dependencies: ["ClusterModel", "LogModel", "WireFormat"]),
     .target(
         name: "NodeCore",
-        dependencies: ["ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover"]),
+        dependencies: [
+            "ClusterModel", "WireFormat", "LogModel", "Raft", "Gossip", "KeyCatalog", "Failover",
+            "OperationWire",
+        ]),
     .target(
         name: "EtcdLog", dependencies: ["ClusterModel", "WireFormat", "LogModel", "KeyCatalog", "NodeCore"]),
     .target(name: "ManagementModel", dependencies: ["ClusterModel"]),

@@ -219,11 +219,4 @@ extension ManagedKey {
         guard state == .usable, let expected = expectedProof else { return nil }
         return (try? CBOREncoder.encode(expected)).map { ObjectAttribute(CKA.proofRule, $0) }
     }
-
-    /// The template that the key was created with, or the equivalent of its uses if it had none.
-    var requestedAttributes: [ObjectAttribute] {
-        application?.effectiveTemplate ?? template
-            ?? KeyUsage.attributes.filter { master?.usage.contains($0.use) == true }
-            .flatMap { $0.types.map { ObjectAttribute($0, true) } }
-    }
 }

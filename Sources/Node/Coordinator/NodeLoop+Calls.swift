@@ -22,7 +22,7 @@ extension NodeLoop {
         let pinned = request.destinations.isEmpty ? [] : catalog.pinnedDestinations
         let isPinned = request.destination(notIn: pinned) == nil
         if isPinned,
-            peer == nil || catalog.objection(toRelayed: request, isCurrent: health == .healthy) == nil
+            catalog.objection(to: request, isFromPeer: peer != nil, isCurrent: health == .healthy) == nil
         {
             return callHost(endpoint, request, pinned: pinned, deadline: deadline, completion: completion)
         }
@@ -45,6 +45,7 @@ extension NodeLoop {
         until end: Instant, _ completion: @escaping CallCompletion
     ) {
         let node = snapshot
+        let sender = peer ?? node.settings.id
         var (pinned, isCurrent) = (node.catalog.pinnedDestinations, false)
         switch reply {
         case .committed(let index): isCurrent = index <= node.appliedIndex
@@ -57,15 +58,16 @@ extension NodeLoop {
         let outdated = EndpointFailure(
             .tokenHostLost,
             detail: "\(request.name): the catalog of node \(node.settings.id) is not up to date")
-        if let peer, let objection = node.catalog.objection(toRelayed: request, isCurrent: isCurrent) {
+        if let objection = node.catalog.objection(to: request, isFromPeer: peer != nil, isCurrent: isCurrent)
+        {
             let detail = "\(request.name): \(objection)"
-            logger.warning("rejected a request of node \(peer): \(detail)", metadata: ["peer": "\(peer)"])
+            logger.warning("rejected a request of node \(sender): \(detail)", metadata: ["peer": "\(sender)"])
             return completion(
                 .failure(isCurrent ? EndpointFailure(.invalidRequest, detail: detail) : outdated))
         }
         if let foreign = request.destination(notIn: pinned) {
             logger.warning(
-                "node \(peer ?? node.settings.id) asked to wrap a key for \(foreign.fingerprint), which is not pinned",
+                "node \(sender) asked to wrap a key for \(foreign.fingerprint), which is not pinned",
                 metadata: ["endpoint": "\(endpoint)"])
             guard isCurrent else { return completion(.failure(outdated)) }
         }

@@ -1,21 +1,27 @@
 import ClusterModel
 import KeyCatalog
+import OperationWire
 
-// What another member may ask of this node's token hosts. An endpoint request names objects by CKA_ID and involves no
-// application login, so without these rules a member could use any key, or copy a key to an object that reveals it.
+// What a node lets its token hosts do on the control socket. `KeyRules` judges every use of a key. In addition, a peer
+// may create only replicas that match the catalog, or it could copy a key to an object that reveals it.
 
 extension Catalog {
-    /// Why this node does not execute a request for a peer; nil if it does.
+    /// Why this node does not execute a request; nil if it does.
     /// - Parameter isCurrent: False if the catalog may lack recent keys, which must still be replicated.
-    package func objection(toRelayed request: EndpointRequest, isCurrent: Bool) -> String? {
+    package func objection(to request: EndpointRequest, isFromPeer: Bool, isCurrent: Bool) -> String? {
+        switch denial(of: request, isFromPeer: isFromPeer) {
+        case nil: isFromPeer ? objection(toRelayed: request, isCurrent: isCurrent) : nil
+        case .requiresKind(.audit): "the key is not the audit key"
+        case .requiresKind(.master): "the key is not a master key"
+        case .requiresKind(.factory): "the key is not a factory key"
+        case .state(let state): "the key is \(state.rawValue)"
+        default: "the key's rules do not permit this use"
+        }
+    }
+
+    private func objection(toRelayed request: EndpointRequest, isCurrent: Bool) -> String? {
         switch request {
         case .asOwner(_, let request): objection(toRelayed: request, isCurrent: isCurrent)
-        case .signObject(let object, _):
-            auditKey?.generated?.identity.bytes == object.identity ? nil : "the key is not the audit key"
-        case .diversify(let identity, _, _, _), .computeForCard(.derived(let identity, _, _, _), _):
-            owner(ofReplica: identity)?.master != nil ? nil : "the key is not a master key"
-        case .computeForCard(.kept(let identity, _), _):
-            owner(ofReplica: identity)?.isFactoryKey == true ? nil : "the key is not a factory key"
         case .importKey(let replica, _): objection(toCreating: replica, isCurrent: isCurrent)
         case .promote(let replica, _, _, let proof), .hsm(.repairReplica(let replica, _, _, let proof)):
             owner(ofReplica: replica.identity)?.generated?.proof.matches(proof) == false
@@ -26,14 +32,10 @@ extension Catalog {
             objection(toCopying: original, to: .application(key), isCurrent: isCurrent)
         case .packageObject: "an application's object is wrapped only for its own node"
         case .inspect, .logIn, .forgetRejectedPIN, .scan, .generate, .transportKey, .exportKey, .verify,
-            .restrict, .destroy, .removeDuplicates, .combine, .vault, .computeForCard(.factory, _), .examine,
-            .importWrapped, .packageForgotten, .claim, .hsm:
+            .restrict, .destroy, .removeDuplicates, .combine, .vault, .computeForCard, .examine, .diversify,
+            .signObject, .importWrapped, .packageForgotten, .claim, .hsm:
             nil
         }
-    }
-
-    private func owner(ofReplica identity: [UInt8]) -> ManagedKey? {
-        KeyIdentity(bytes: identity).flatMap { keys[$0.operation] }
     }
 
     private func objection(toCreating replica: ReplicaSpecification, isCurrent: Bool) -> String? {

@@ -1,9 +1,19 @@
 import ClusterModel
+import Diversification
 import KeyCatalog
 import ManagementModel
+import NodeCore
 import OperationWire
 
-// The checks that token hosts make for applications, for API requests that reach an HSM over the control socket.
+// Translates a `KeyDenial` into an API error and an audit record. Services ask before they send a request, because the
+// request does not identify the API's client, and its reply cannot carry the typed reason.
+
+extension KeyCaller {
+    /// The API reaches only the default partition.
+    static func api(mayUseMasterKeys: Bool = true) -> KeyCaller {
+        .client(partition: Partition.defaultSlot, mayUseMasterKeys: mayUseMasterKeys)
+    }
+}
 
 extension ServicePart {
     /// Records that the caller was denied a use of a key, and returns the error.
@@ -21,8 +31,7 @@ extension ServicePart {
     )
         throws(ManagementError) -> String
     {
-        let plain = DecoratedLabel.plain(label)
-        let keys = catalog.keys.values.filter { $0.isStored(as: plain) }.sorted { $0.number < $1.number }
+        let keys = catalog.keys(storedAs: label)
         func rejection(_ reason: String) -> ManagementError {
             ManagementError(
                 .keyUnknown, detail: "'\(label.quotable)' cannot be used as a wrapping key: it \(reason).",
@@ -30,47 +39,76 @@ extension ServicePart {
                     "Use an active key of the default partition that may unwrap, or another program's key.",
                 requestID: requestID)
         }
-        // Transport keys, aliases, and replicas that the catalog does not know.
-        guard !keys.isEmpty || !plain.hasPrefix("HSMCluster ") else { throw rejection("is reserved") }
-        for key in keys {
-            if let reason = key.obstacle(toUnwrappingWith: wrapping) {
-                throw deny("unwrap", of: key, rejection(reason))
-            }
-            guard key.permits(CKA.UNWRAP) else {
-                throw deny("unwrap", of: key, .keyState(label, key.keyState, requestID: requestID))
-            }
+        for (record, rules) in keys {
+            guard let denial = rules.denial(of: .masterKeyImport(wrapping), by: .api()) else { continue }
+            let error: ManagementError =
+                switch denial {
+                case .state(let state): .keyState(label, state, requestID: requestID)
+                case .otherPartition: rejection("belongs to another partition")
+                case .notActivated: rejection("has not been activated")
+                case .missingUse: rejection("lacks CKA_UNWRAP")
+                case .mechanismNotAllowed: rejection("lacks \(wrapping.rawValue) in CKA_ALLOWED_MECHANISMS")
+                case .alwaysAuthenticate: rejection("has CKA_ALWAYS_AUTHENTICATE")
+                case .unwrapTemplate: rejection("has CKA_UNWRAP_TEMPLATE")
+                default: rejection("is reserved")
+                }
+            throw record.map { deny("unwrap", of: $0, error) } ?? error
         }
-        return
-            "\(label.quoted) (\(keys.first.map { "key " + catalog.auditName(of: $0) } ?? "not a cluster key"))"
-    }
-}
-
-extension ManagedKey {
-    /// Whether its replicas have this label, or the object that it was adopted from, which has the same value.
-    fileprivate func isStored(as name: String) -> Bool {
-        if label == name { return state == .usable || state == .pending || isDestroyed || isQuarantined }
-        guard let original = adopted?.object.label, DecoratedLabel.plain(original) == name else {
-            return false
-        }
-        return state == .usable || lifecycle?.state == .compromised
+        let name = keys.first?.record.map { "key " + catalog.auditName(of: $0) }
+        return "\(label.quoted) (\(name ?? "not a cluster key"))"
     }
 
-    fileprivate func obstacle(toUnwrappingWith wrapping: ForeignWrapping) -> String? {
-        guard !isInternal, isFactoryKey != true else { return "is reserved" }
-        guard partition == Partition.defaultSlot else { return "belongs to another partition" }
-        // The caller reports a destroyed key by its state.
-        guard !isDestroyed else { return nil }
-        guard state == .usable else { return "has not been activated" }
-        let rules = requestedAttributes
-        guard rules.flag(CKA.UNWRAP) else { return "lacks CKA_UNWRAP" }
-        let mechanism =
-            wrapping.isRSA
-            ? CKM.RSA_PKCS_OAEP : wrapping == .aesKeyWrap ? CKM.AES_KEY_WRAP : CKM.AES_KEY_WRAP_KWP
-        guard rules.allowedMechanisms?.contains(mechanism) != false else {
-            return "lacks \(wrapping.rawValue) in CKA_ALLOWED_MECHANISMS"
+    /// Throws unless the caller may derive this card key.
+    func checkDerivation(_ request: DiversificationRequest, from key: MasterKey, by caller: KeyCaller)
+        throws(ManagementError)
+    {
+        let (record, method) = (key.record, request.method.rawValue)
+        let denial = record.rules.denial(of: .diversification(request.method, key.algorithm), by: caller)
+        if denial == .reserved {
+            let detail =
+                "'\(record.label.quotable)' is a supplier's factory key, which only card updates may use."
+            throw deny("derive", of: record, ManagementError(.masterKeyUnknown, detail: detail))
         }
-        // The API has no per-operation login, and a master key cannot take the attributes of a template.
-        guard !rules.flag(CKA.storedAlwaysAuthenticate) else { return "has CKA_ALWAYS_AUTHENTICATE" }
-        return rules.value(CKA.UNWRAP_TEMPLATE)?.isEmpty == false ? "has CKA_UNWRAP_TEMPLATE" : nil
+        if case .state(let state) = denial {
+            throw deny("derive", of: record, .keyState(record.label, state))
+        }
+        // A client learns that its request is malformed before it learns that the method is not allowed.
+        do {
+            if caller != .cluster { _ = try DiversificationPlan(request, master: key.algorithm) }
+        } catch {
+            throw .invalid("\(error)", "See 'hsmcluster diversify --help'.")
+        }
+        switch denial {
+        case nil: return
+        case .mechanismNotAllowed:
+            throw .invalid(
+                "CKA_ALLOWED_MECHANISMS of \(record.label) does not permit the method \(method)",
+                "Use another method or another master key.")
+        default:
+            throw .invalid(
+                "the uses of \(record.label) do not permit the method \(method)",
+                "Use a master key with CKA_DERIVE or CKA_ENCRYPT.")
+        }
+    }
+
+    /// Throws unless the client may sign or verify with a key that the directory lists for this use. The token host
+    /// reports what the key's other attributes forbid.
+    func checkSignatureKey(_ key: Directory.Key, for use: UInt64, _ request: SignData) throws(ManagementError)
+    {
+        let record = handle.keyBoard.inactiveRecord(of: key)
+        let rules = KeyRules(
+            key.number < ApplicationObjectLimits.firstNumber ? .master : .application,
+            [ObjectAttribute(use, true)], state: record?.keyState ?? .active)
+        let role = KeyRole.key(permission: use, mechanism: request.mechanism.number)
+        let caller = KeyCaller.api(mayUseMasterKeys: request.mayRevealDerivedKeys)
+        guard let denial = rules.denial(of: role, by: caller) else { return }
+        if case .state(let state) = denial, let record {
+            throw deny(use == CKA.SIGN ? "sign" : "verify", of: record, .keyState(key.label, state))
+        }
+        throw ManagementError(
+            .revealNotAllowed,
+            detail:
+                "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
+            whatToDo: "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
     }
 }

@@ -1,6 +1,7 @@
 import ClusterModel
 import KeyCatalog
 import ManagementModel
+import NodeCore
 
 // The catalog's keys and objects as the API lists them. A key pair is one item.
 

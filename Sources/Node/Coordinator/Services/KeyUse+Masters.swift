@@ -145,13 +145,14 @@ extension KeyUse {
     }
 
     /// Derives a key of a card, with its value only when `reveals`.
+    /// - Parameter card: The registered card that the cluster updates; nil if a client has chosen the key and input.
     func derive(
         _ derivation: DiversificationRequest, from usable: UsableKey, reveals: Bool,
         for card: CredentialName? = nil, _ node: Node,
         within patience: Duration = KeyUseLimits.deadline
     ) async throws(ManagementError) -> DerivedKey {
         let key = usable.key
-        try key.demandMechanisms(for: derivation)
+        try checkDerivation(derivation, from: key, by: card == nil ? .api() : .cluster)
         let derived = try await use(
             key, for: card,
             .diversify(
@@ -185,7 +186,7 @@ extension KeyUse {
         case .derived(let operation, let derivation):
             let usable = try await masterKey(operation, node)
             let key = usable.key
-            try key.demandMechanisms(for: derivation)
+            try checkDerivation(derivation, from: key, by: .cluster)
             handle.activity.recordAPIUse(of: key.operation)
             let cardKey = CardKey.derived(
                 identity: try identity(of: key), algorithm: key.algorithm, derivation, kind)

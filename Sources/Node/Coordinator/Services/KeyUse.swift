@@ -28,15 +28,7 @@ struct KeyUse: ServicePart {
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
-        try demandState(of: key, permits: CKA.SIGN, "sign")
-        guard key.number >= ApplicationObjectLimits.firstNumber || request.mayRevealDerivedKeys else {
-            throw ManagementError(
-                .revealNotAllowed,
-                detail:
-                    "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
-                whatToDo:
-                    "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
-        }
+        try checkSignatureKey(key, for: CKA.SIGN, request)
         let check = handle.calls.check(of: key, in: view, isComparable: key.objectClass == CKO.SECRET_KEY)
         let outcome = await handle.calls.perform(
             in: view, eligible: view.holders(of: key), within: patience, check: check
@@ -56,7 +48,7 @@ struct KeyUse: ServicePart {
         let view = try keyView()
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
-        try demandState(of: key, permits: CKA.VERIFY, "verify")
+        try checkSignatureKey(key, for: CKA.VERIFY, signed)
         func check(_ reference: ObjectReference) -> OperationWire.Operation {
             .data(
                 .verify, key: reference, signed.wireMechanism, input: signed.data,
@@ -118,20 +110,6 @@ struct KeyUse: ServicePart {
         let patience = max(end - Clock.moment.now, Self.leastTime)
         let node = await onLoop { $0.snapshot }
         let usable = try await usableKey(labelled: request.master, node.catalog)
-        let record = usable.key.record
-        guard record.isFactoryKey != true else {
-            let detail =
-                "'\(request.master.quotable)' is a supplier's factory key, which only card updates may use."
-            throw deny("derive", of: record, ManagementError(.masterKeyUnknown, detail: detail))
-        }
-        guard record.keyState == .active else {
-            throw deny("derive", of: record, .keyState(request.master, record.keyState))
-        }
-        do {
-            _ = try DiversificationPlan(request.request, master: usable.key.algorithm)
-        } catch {
-            throw .invalid("\(error)", "See 'hsmcluster diversify --help'.")
-        }
         return DiversifiedKey(
             request,
             try await derive(request.request, from: usable, reveals: request.reveals, node, within: patience))
@@ -183,14 +161,6 @@ struct KeyUse: ServicePart {
     private static func failedCheck(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
         guard case .failed(let failure, _) = outcome, failure != .unconfirmed else { return nil }
         return ManagementError(.derivationFailed, ofCheck: failure)
-    }
-
-    /// Names the state as the cause. The token host enforces it, but can report only a CKR_ value.
-    private func demandState(of key: Directory.Key, permits use: UInt64, _ name: String)
-        throws(ManagementError)
-    {
-        guard let record = handle.keyBoard.inactiveRecord(of: key), !record.permits(use) else { return }
-        throw deny(name, of: record, .keyState(key.label, record.keyState))
     }
 
     private func keyView() throws(ManagementError) -> KeyView {
@@ -301,7 +271,7 @@ extension KeyView {
         .Part?
     {
         guard let first = requests.first, let master = master(first.master) else { return nil }
-        // `KeyUse.derive` checks restricted keys.
+        // Older token hosts do not check the key, so restricted keys go over the control socket.
         guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }),
             master.key.flags.contains(.derive) || master.key.flags.contains(.encrypt)
         else {

@@ -43,7 +43,7 @@ import Testing
         let object = ObjectSpecification(
             identity: identity.bytes, label: key.label, key: .storageKey, isExtractable: true)
         func allows(_ request: EndpointRequest, isCurrent: Bool = true) -> Bool {
-            catalog.objection(toRelayed: request, isCurrent: isCurrent) == nil
+            catalog.objection(to: request, isFromPeer: true, isCurrent: isCurrent) == nil
         }
         #expect(allows(.importKey(.master(genuine), blob)))
         #expect(allows(.adoptKey(genuine, from: ForeignKey(label: "other", identity: [9]))))
@@ -59,6 +59,30 @@ import Testing
             .computeForCard(.kept(identity: unknown.identity, .tripleDES), .decrypt([0])),
         ]
         for request in forbidden { #expect(!allows(request), "\(request)") }
+
+        func diversify(_ key: KeySpecification) -> EndpointRequest {
+            .diversify(
+                identity: key.identity, algorithm: .aes256, .init(method: .an10922, input: [1]), reveals: true
+            )
+        }
+        func unwrap(with label: String) -> EndpointRequest {
+            var foreign = blob
+            (foreign.foreignKeyLabel, foreign.foreignWrapping) = (label, .aesKeyWrap)
+            return .importKey(.master(genuine), foreign)
+        }
+        let rows: [(EndpointRequest, own: Bool, peer: Bool)] = [
+            (diversify(genuine), true, true), (diversify(unknown), true, false),
+            (.signObject(object, message: [1]), false, false),
+            (.computeForCard(.kept(identity: identity.bytes, .tripleDES), .decrypt([0])), false, false),
+            (unwrap(with: "supplier"), true, true), (unwrap(with: key.label), false, false),
+            (unwrap(with: "HSMCluster transport"), false, false),
+        ]
+        for (request, own, peer) in rows {
+            #expect(allows(request) == peer, "\(request)")
+            #expect(
+                (catalog.objection(to: request, isFromPeer: false, isCurrent: true) == nil) == own,
+                "\(request)")
+        }
     }
 
     @Test func theOriginOfAForwardedRequestNamesTheNode() {

@@ -56,6 +56,8 @@ package final class RouteTable: Sendable {
 
     package let routes: [Route]
     package let router: Router
+    /// The site of the directory's publisher; empty if it has none.
+    package let site: String
     /// The routes that calls may use.
     package let inService: EndpointSet
     /// How the return values of each route are to be understood.
@@ -76,7 +78,7 @@ package final class RouteTable: Sendable {
         overrides: [String: String] = [:]
     ) {
         let routes: [Route] = Self.routes(of: directory, localNode: localNode, seed: seed)
-        self.routes = routes
+        (self.routes, site) = (routes, directory.topology?.site ?? "")
         var byEndpoint = [EndpointSet](repeating: EndpointSet(), count: directory.endpoints.count)
         var inService = EndpointSet()
         var entries: [RouterEndpoint] = []

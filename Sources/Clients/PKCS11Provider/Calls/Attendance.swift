@@ -30,7 +30,7 @@ extension Library {
         let deadline = now + .milliseconds(Int64(milliseconds))
         let request = OperationRequest(
             number: number, session: 0, deadlineMilliseconds: milliseconds,
-            operation: .randomBytes(count: ProviderLimits.probeBytes))
+            operation: .probe)
         guard let bytes = try? request.encode(),
             let pending = try? transport.begin(
                 bytes, over: view.routes[position], replyBytes: 1_024, connectBy: now, deadline: deadline)
@@ -51,10 +51,8 @@ extension Library {
             return (under, answer)
         }
         guard let ended, let (probe, answer) = ended else { return }
-        guard let answer, view.table.failureTables[position].isAlive(answer.delivery(of: probe.number)) else {
-            if answer == nil { transport.abandon(probe.pending) }
-            return view.router.probed(position, succeededIn: nil, at: now)
-        }
-        view.router.probed(position, succeededIn: now.nanoseconds - probe.sentAt.nanoseconds, at: now)
+        if answer == nil { transport.abandon(probe.pending) }
+        view.table.probed(
+            position, answer?.delivery(of: probe.number) ?? .lost, sentAt: probe.sentAt, at: now)
     }
 }

@@ -104,8 +104,6 @@ enum ProviderLimits {
     static let latePatience = Duration.seconds(30)
     /// How long an answer is waited for that nobody needs.
     static let tellPatience = Duration.milliseconds(50)
-    /// Random bytes that a probe asks for.
-    static let probeBytes: UInt32 = 16
     /// How long a call waits for one reply of a token host that passes a change on to the cluster.
     static let changeRequestTimeout: Duration = .seconds(1)
     /// How long the node of this machine may lag behind the cluster before a call ends all the same, in nanoseconds.

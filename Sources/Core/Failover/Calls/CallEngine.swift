@@ -72,7 +72,7 @@ package struct CallEngine {
     package private(set) var responseCount: Int = 0
     private let call: Call
     private let table: RouteTable
-    private var routing: RoutedOperation<Void>
+    private var routing: RoutedOperation
     private var logins: LoginState = LoginState()
     private var changes: ChangeState = ChangeState()
     private var errors: ErrorHistory = ErrorHistory()
@@ -139,14 +139,13 @@ package struct CallEngine {
             }
             switch routing.next(at: now) {
             case .send(let route, let isReopened):
-                routing.sent((), to: route)
                 ready.insert(route)
                 guard isReopened else { continue }
                 staleKeys.insert(route)
                 logins.noteRepetition(on: route)
             case .wait(let until):
                 return .wait(until: min(until, timeout?.at ?? until, ready.isEmpty ? until : readyAt))
-            case .letGo(_, let route): return .cancel(route: route)
+            case .cancel(let route): return .cancel(route: route)
             case .accept where needsAlternative, .fail(.disagreement) where needsAlternative:
                 conclusion = .fail(CallError(.unconfirmed))
             case .accept(let position): accept(position)
@@ -326,7 +325,7 @@ package struct CallEngine {
     }
 
     /// Releases the call's places in the router. The driver cancels the requests that are still in flight.
-    package mutating func finish(at now: Instant) { _ = routing.finish(at: now) }
+    package mutating func finish(at now: Instant) { routing.finish(at: now) }
 
     private var needsAlternative: Bool {
         call.check.hasAlternative && routing.vote.confirmed == nil && !routing.vote.isDisputed

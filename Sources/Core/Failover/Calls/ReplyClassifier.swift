@@ -70,8 +70,8 @@ package enum LocalRejection: Sendable {
     case policy
     /// The replica is probably not extractable, which is the cluster's choice. The error counts only if all agree.
     case replica
-    /// The cause is in the token host, so even another route to the same HSM may succeed.
-    case tokenHost
+    /// Even another route to the same HSM may succeed.
+    case route
 }
 
 package enum ReplyClass: Sendable {
@@ -145,7 +145,7 @@ struct ReplyClassifier {
             return switch localRejection(reply) {
             case .policy: .refused(error, .policy)
             case .replica: .refused(error, .low)
-            case .tokenHost: .unsuitable(.refused, error, .normal)
+            case .route: .unsuitable(.refused, error, .normal)
             case nil: classifyByValue(reply, failure, error)
             }
         }
@@ -230,15 +230,25 @@ struct ReplyClassifier {
     }
 }
 
-extension FailureTable {
-    /// Whether the reply to a probe shows a working route. An HSM may be busy, or lack a random generator.
-    package func isAlive(_ delivery: Delivery) -> Bool {
-        guard let reply = delivery.reply else { return false }
-        return switch classify(UInt(reply.returnValue))?.failureClass {
-        case nil, .badRequest, .capacity: true
-        case .gone, .ambiguous, .staleSession, .credential: false
+extension RouteTable {
+    /// Records the reply to `Operation.probe`. A working HSM may be busy, or lack a random generator.
+    package func probed(_ route: Int, _ delivery: Delivery, sentAt: Instant, at now: Instant) {
+        let failure: Classification? = delivery.reply.flatMap {
+            failureTables[route].classify(UInt($0.returnValue))
         }
+        let works: Bool =
+            switch failure?.failureClass {
+            case nil: delivery.reply != nil
+            case .badRequest, .capacity: true
+            case .gone, .ambiguous, .staleSession, .credential: false
+            }
+        router.probed(route, succeededIn: works ? now.nanoseconds - sentAt.nanoseconds : nil, at: now)
     }
+}
+
+extension Operation {
+    /// The request that shows whether an ejected route works again.
+    package static var probe: Operation { .randomBytes(count: 16) }
 }
 
 extension Classification {

@@ -1,29 +1,26 @@
 import ClusterModel
 import OperationWire
 
-// The one way to drive the router. Who does it differs only in how it waits: an application's thread in the PKCS#11
-// library, a task in a node.
+// Joins the router's choice of routes with the vote among their answers. `CallEngine` adds everything that depends on
+// the requests.
 
-/// An operation that may go to any of several endpoints, with what is in flight for it. Its driver asks `next` and does
-/// what that says until there is an answer or a failure, and calls `finish` in the end.
-package struct RoutedOperation<Flight> {
+/// The attempts of one call. Ask `next` until there is an answer or a failure, and call `finish` in the end.
+package struct RoutedOperation {
     /// What the driver is to do now.
     package enum Step {
-        /// Send it there and say that it was `sent`, or how that `ended`.
+        /// Send it there and say how that `ended`.
         /// - Parameter isReopened: First open a new session there and find the objects again.
         case send(to: Int, isReopened: Bool)
-        /// Wait until one of `flights` has landed, or until then. With nothing in flight: sleep.
+        /// Wait for a reply, or until then. With nothing in flight: sleep.
         case wait(until: Instant)
         /// Nobody waits for this one's answer any more.
-        case letGo(Flight, from: Int)
+        case cancel(on: Int)
         /// The answer at this position of `vote.answers` is the result.
         case accept(Int)
         /// It has failed.
         case fail(CallFailure)
     }
 
-    /// What is on its way: at most one at each endpoint.
-    package private(set) var flights: [(endpoint: Int, flight: Flight)] = []
     package private(set) var vote: ResultVote
     /// False if the input can make a correct HSM differ from the others.
     package var distrustsOutvoted = true
@@ -83,11 +80,7 @@ package struct RoutedOperation<Flight> {
             case .send(let attempt, _): return .send(to: attempt.endpoint, isReopened: isRepeated)
             case .reopenAndSend(let attempt, _): return .send(to: attempt.endpoint, isReopened: true)
             case .wait(let until): return .wait(until: until)
-            case .abandon(let attempt):
-                guard let position = flights.firstIndex(where: { $0.endpoint == attempt.endpoint }) else {
-                    continue
-                }
-                return .letGo(flights.remove(at: position).flight, from: attempt.endpoint)
+            case .abandon(let attempt): return .cancel(on: attempt.endpoint)
             case .fail(let failure):
                 if let step = conclude(after: failure, at: now) { return step }
             }
@@ -224,15 +217,6 @@ package struct RoutedOperation<Flight> {
         return original == endpoint && !isRepeated ? .original : .repetition
     }
 
-    package mutating func sent(_ flight: Flight, to endpoint: Int) {
-        flights.append((endpoint, flight))
-    }
-
-    /// Takes out what has landed, to be read. Say how it `ended`.
-    package mutating func land(_ position: Int) -> (endpoint: Int, flight: Flight) {
-        flights.remove(at: position)
-    }
-
     /// Says how it went at an endpoint.
     package mutating func ended(on endpoint: Int, _ outcome: AttemptOutcome, at now: Instant) {
         _ = router.ended(&call, on: endpoint, outcome, at: now)
@@ -251,10 +235,5 @@ package struct RoutedOperation<Flight> {
     }
 
     /// Ends it, with an answer or without.
-    /// - Returns: What is still in flight and has to be let go.
-    package mutating func finish(at now: Instant) -> [(endpoint: Int, flight: Flight)] {
-        router.finish(&call, at: now)
-        defer { flights = [] }
-        return flights
-    }
+    package mutating func finish(at now: Instant) { router.finish(&call, at: now) }
 }

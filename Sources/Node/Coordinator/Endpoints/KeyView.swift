@@ -15,11 +15,6 @@ final class KeyView: Sendable {
     let directory: Directory
     /// Positions in this view are those of its routes.
     let table: RouteTable
-    let names: [RouteName]
-    let router: Router
-    let failureTables: [FailureTable]
-    /// Endpoints that may be asked at all.
-    let usable: EndpointSet
     private let masters: [String: PublishedMaster]
     private let byNumber: [UInt64: Int]
     private let byLabel: [String: [Int]]
@@ -29,13 +24,6 @@ final class KeyView: Sendable {
         let node = directory.topology?.publisher
         table = RouteTable(
             directory, localNode: node, seed: node ?? 0, processors: Processors.count, after: former?.table)
-        names = table.routes.map(\.name)
-        router = table.router
-        usable = table.inService
-        let byEndpoint = directory.endpoints.map {
-            (try? FailureTable(vendor: $0.failureVendor, overrides: $0.failureOverrides)) ?? .standard
-        }
-        failureTables = table.routes.map { byEndpoint[$0.endpoint] }
         masters = published.masters
         var byNumber: [UInt64: Int] = [:]
         var byLabel: [String: [Int]] = [:]
@@ -56,20 +44,6 @@ final class KeyView: Sendable {
     /// The keys with this label that may do something.
     func keys(_ label: String, that may: Directory.Key.Flags) -> [Directory.Key] {
         (byLabel[label] ?? []).map { directory.keys[$0] }.filter { $0.flags.contains(may) }
-    }
-
-    /// The routes to these endpoints.
-    func positions(of endpoints: Set<EndpointName>) -> EndpointSet {
-        var positions = EndpointSet()
-        for (position, name) in names.enumerated() where endpoints.contains(EndpointName(name.endpoint)) {
-            positions.insert(position)
-        }
-        return positions
-    }
-
-    /// Where a key has replicas that may be asked.
-    func holders(of key: Directory.Key) -> EndpointSet {
-        table.routes(to: key).intersection(usable)
     }
 }
 

@@ -307,16 +307,17 @@ struct ClusterPartitions: ServicePart {
     private func demandCurrentTokenHosts() async throws(ManagementError) {
         guard let view = handle.keyBoard.view else { return }
         let older = await withTaskGroup(of: String?.self) { group in
-            for position in view.usable {
+            for position in view.table.inService {
                 group.addTask {
-                    let outcome = await handle.calls.perform(
-                        in: view, eligible: EndpointSet(position), within: .seconds(2),
-                        answers: [Self.unknownRequest]
-                    ) { _ in .listObjects(page: 0) }
-                    guard case .answer(let reply, _) = outcome, reply.returnValue != CKR.OK else {
-                        return nil
-                    }
-                    return "\(view.names[position])"
+                    let call: NodeCall = NodeCall(
+                        table: view.table, requirements: RouteRequirements(allowed: EndpointSet(position)),
+                        timeLimit: .seconds(2))
+                    let outcome = await handle.calls.perform(call) { _ in .listObjects(page: 0) }
+                    guard case .failure(let error) = outcome,
+                        error.failure == .outdatedHost
+                            || error.cause.reply?.returnValue == Self.unknownRequest
+                    else { return nil }
+                    return "\(view.table.routes[position].name)"
                 }
             }
             var names: [String] = []

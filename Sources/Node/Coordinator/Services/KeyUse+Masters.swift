@@ -65,51 +65,52 @@ extension KeyUse {
         for payload: @escaping (EndpointReply) -> Value?
     ) async throws(ManagementError) -> Value {
         let holders = Set(key?.verifiedEndpoints ?? reachable(node))
-        let settings = configuration.resultChecks
-        // A token host computes with a factory key in software, so no setting requires a second HSM for it.
-        let factoryRule: ResultVote.Rule = settings.masterKeys == .off ? .first : .sampled
-        let rule = key == nil ? factoryRule : handle.calls.rule(settings, isMasterKey: true)
-        let check = EndpointCalls.Check(rule: rule, key: key?.generated?.identity, card: card)
+        let mode: ResultChecks.Mode = key == nil ? .off : configuration.resultChecks.masterKeys
         var reasons: [String] = []
         if let key, key.record.isDamaged {
             reasons.append("Every replica of \(key.label) is damaged; see 'hsmcluster status'")
         }
         var checkFailure: ManagementError?
         if !holders.isEmpty, let view = handle.keyBoard.view {
-            let line = SocketLine(request, in: view, accepts: { payload($0) != nil }) {
-                route, request, deadline in
+            let routes: EndpointSet = view.table.routes(toHSMs: holders.map(\.rawValue))
+            let routed: NodeCall = NodeCall(
+                table: view.table, requirements: RouteRequirements(keyHolders: routes), timeLimit: patience,
+                rounds: 1,
+                keys: key == nil ? .factory : .master, resultChecks: configuration.resultChecks,
+                key: key?.generated?.identity, card: card)
+            let transport: SocketTransport = SocketTransport(accepts: { payload($0) != nil }) { route, time in
                 await call(
-                    EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) },
-                    within: deadline)
+                    EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) }, within: time)
             }
-            let outcome = await handle.calls.perform(
-                over: line, in: view, eligible: view.positions(of: holders), within: patience, rounds: 1,
-                check: check)
-            switch outcome {
-            case .answer(let reply, _): if let value = payload(reply) { return value }
-            case .failed(.crashedHosts, _): throw .crashedHosts
-            case .failed(let failure, let why):
-                (reasons, checkFailure) = (why, ManagementError(.derivationFailed, ofCheck: failure))
+            var isOverloaded: Bool = false
+            switch await handle.calls.perform(routed, over: transport) {
+            case .success(let reply): if let value = payload(reply) { return value }
+            case .failure(let error):
+                (reasons, checkFailure) = (
+                    error.reasons, ManagementError(.derivationFailed, ofCheck: error.failure)
+                )
+                let router: Router = view.table.router
+                switch error.failure {
+                case .crashedHosts: throw .crashedHosts
+                case .busy, .deadlineExceeded:
+                    isOverloaded = router.hasProgressed(
+                        routes, after: Clock.moment.now - router.settings.deadline)
+                default: break
+                }
             }
             // Applications are not sent to an endpoint that is out of service; a card in somebody's hand is better
             // served.
             let serving = Set(node.catalog.endpointsInService)
-            let isOverloaded =
-                switch outcome {
-                case .failed(.busy, _), .failed(.deadlineExceeded, _):
-                    view.router.hasProgressed(
-                        view.positions(of: holders), after: Clock.moment.now - view.router.settings.deadline)
-                default: false
-                }
-            let mayBeUnchecked =
-                checkFailure == nil && check.rule != .required && !(isOverloaded && check.rule == .compared)
+            let isRequired: Bool =
+                mode == .required || mode == .off && key != nil && configuration.resultChecks.isSampleRequired
+            let mayBeUnchecked = checkFailure == nil && !isRequired && !(isOverloaded && mode == .preferred)
             for name in reachable(node)
             where mayBeUnchecked && holders.contains(name) && !serving.contains(name)
                 && node.catalog.endpoints[name]?.fault == nil
             {
                 switch await call(name, request, within: patience).map(payload) {
                 case .success(let value?):
-                    if check.rule == .compared {
+                    if mode == .preferred {
                         if let key, await loop.isIntact(key.operation, on: name) != true {
                             handle.activity.results.record([
                                 ResultReport(.suspect, on: name, key: key.operation)

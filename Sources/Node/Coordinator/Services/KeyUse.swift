@@ -29,13 +29,9 @@ struct KeyUse: ServicePart {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
         try checkSignatureKey(key, for: CKA.SIGN, request)
-        let check = handle.calls.check(of: key, in: view, isComparable: key.objectClass == CKO.SECRET_KEY)
-        let outcome = await handle.calls.perform(
-            in: view, eligible: view.holders(of: key), within: patience, check: check
-        ) {
-            view.table.reference(to: key, on: $0).map {
-                .data(.sign, key: $0, request.wireMechanism, input: request.data, signature: [])
-            }
+        let call: NodeCall = view.call(with: key, mechanism: request.mechanism.number, within: patience)
+        let outcome = await handle.calls.perform(call, with: .stored(key)) {
+            .data(.sign, key: $0, request.wireMechanism, input: request.data, signature: [])
         }
         let signature = try bytes(of: outcome, "sign with \(request.key)")
         return MadeSignature(key: request.key, mechanism: request.mechanism.name, signature: signature)
@@ -49,26 +45,22 @@ struct KeyUse: ServicePart {
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
         try checkSignatureKey(key, for: CKA.VERIFY, signed)
-        func check(_ reference: ObjectReference) -> OperationWire.Operation {
-            .data(
-                .verify, key: reference, signed.wireMechanism, input: signed.data,
-                signature: request.signature)
+        var call: NodeCall = view.call(with: key, mechanism: signed.mechanism.number, within: patience)
+        call.otherValueForBadInput = CKR.SIGNATURE_LEN_RANGE
+        let isPublic: Bool = key.objectClass == CKO.PUBLIC_KEY
+        if isPublic { (call.requirements.keyHolders, call.keys) = (nil, .none) }
+        let outcome = await handle.calls.perform(
+            call, with: isPublic ? .session(key.publicTemplate) : .stored(key)
+        ) {
+            .data(.verify, key: $0, signed.wireMechanism, input: signed.data, signature: request.signature)
         }
-        let outcome: EndpointCalls.Outcome<OperationReply>
-        if key.objectClass == CKO.PUBLIC_KEY {
-            let line = SessionKeyLine(
-                key.publicTemplate, through: handle.calls, in: view, answers: Self.wrongSignature, check)
-            outcome = await handle.calls.perform(
-                over: line, in: view, eligible: view.usable(offering: signed.mechanism.number),
-                within: patience, check: EndpointCalls.Check())
-        } else {
-            outcome = await handle.calls.perform(
-                in: view, eligible: view.holders(of: key), within: patience, answers: Self.wrongSignature,
-                check: handle.calls.check(of: key, in: view)
-            ) { view.table.reference(to: key, on: $0).map(check) }
+        if case .failure(let error) = outcome, error.failure == .invalidInput,
+            Self.wrongSignature.contains(error.cause.reply?.returnValue ?? CKR.OK)
+        {
+            return CheckedSignature(valid: false)
         }
-        return CheckedSignature(
-            valid: try Self.reply(outcome, "verify with \(signed.key)").returnValue == CKR.OK)
+        _ = try Self.reply(outcome, "verify with \(signed.key)")
+        return CheckedSignature(valid: true)
     }
 
     /// Random bytes of an HSM.
@@ -76,7 +68,7 @@ struct KeyUse: ServicePart {
         _ request: RandomBytes, within patience: Duration
     ) async throws(ManagementError) -> MadeRandom {
         let view = try keyView()
-        let outcome = await handle.calls.perform(in: view, eligible: view.usable, within: patience) { _ in
+        let outcome = await handle.calls.perform(NodeCall(table: view.table, timeLimit: patience)) { _ in
             .randomBytes(count: UInt32(clamping: request.bytes))
         }
         return MadeRandom(try bytes(of: outcome, "generate random bytes"))
@@ -90,13 +82,12 @@ struct KeyUse: ServicePart {
     func diversifyDirectly(_ request: DiversifyKey, within patience: Duration) async throws(ManagementError)
         -> DiversifiedKey?
     {
-        guard let view = handle.keyBoard.view, let part = view.diversification([request], by: handle.calls)
+        guard let view = handle.keyBoard.view, let part = view.diversification([request], within: patience)
         else { return nil }
-        let outcome = await handle.calls.perform(
-            in: view, eligible: part.eligible, within: patience, check: part.check, part.operation)
-        if case .failed(.crashedHosts, _) = outcome { throw .crashedHosts }
+        let outcome = await handle.calls.perform(part.call, with: part.key, part.operation)
+        if case .failure(let error) = outcome, error.failure == .crashedHosts { throw .crashedHosts }
         if let error = Self.failedCheck(in: outcome) { throw error }
-        guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else { return nil }
+        guard case .success(let reply) = outcome, case .derived(let keys) = reply.body else { return nil }
         return keys.first.map { DiversifiedKey(request, $0) }
     }
 
@@ -122,16 +113,16 @@ struct KeyUse: ServicePart {
         var results = [Result<DiversifiedKey, ManagementError>?](repeating: nil, count: requests.count)
         if let view = handle.keyBoard.view {
             let groups = view.groups(of: requests).compactMap { places in
-                view.diversification(places.map { requests[$0] }, by: handle.calls).map {
+                view.diversification(places.map { requests[$0] }, within: patience).map {
                     (places: places, part: $0)
                 }
             }
-            let outcomes = await handle.calls.performTogether(groups.map(\.part), in: view, within: patience)
+            let outcomes = await handle.calls.performTogether(groups.map(\.part))
             for (group, outcome) in zip(groups, outcomes) {
                 if let error = Self.failedCheck(in: outcome) {
                     for place in group.places { results[place] = .failure(error) }
                 }
-                guard case .answer(let reply, _) = outcome, case .derived(let keys) = reply.body else {
+                guard case .success(let reply) = outcome, case .derived(let keys) = reply.body else {
                     continue
                 }
                 for (place, key) in zip(group.places, keys) {
@@ -159,8 +150,8 @@ struct KeyUse: ServicePart {
 
     /// A result that has not passed its check is not computed in another way, which might reach only a faulty HSM.
     private static func failedCheck(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
-        guard case .failed(let failure, _) = outcome, failure != .unconfirmed else { return nil }
-        return ManagementError(.derivationFailed, ofCheck: failure)
+        guard case .failure(let error) = outcome, error.failure != .unconfirmed else { return nil }
+        return ManagementError(.derivationFailed, ofCheck: error.failure)
     }
 
     private func keyView() throws(ManagementError) -> KeyView {
@@ -199,19 +190,20 @@ struct KeyUse: ServicePart {
         _ outcome: EndpointCalls.Outcome<OperationReply>, _ what: String
     ) throws(ManagementError) -> OperationReply {
         switch outcome {
-        case .answer(let reply, _): return reply
-        case .failed(let failure, let reasons):
+        case .success(let reply): return reply
+        case .failure(let error):
+            let (failure, reasons): (CallFailure, [String]) = (error.failure, error.reasons)
             if let error = ManagementError(.operationFailed, ofCheck: failure) { throw error }
             let why = reasons.isEmpty ? "" : " " + reasons.joined(separator: "; ") + "."
             switch failure {
             // All of them are well, and none does it.
-            case .rejected, .unsuitable:
+            case .rejected, .unsuitable, .invalidInput, .missingMechanism, .outdatedHost:
                 throw ManagementError(
                     .invalidRequest, detail: "The endpoints rejected the request to \(what.quotable).\(why)",
                     whatToDo:
                         "Check that the mechanism matches the key type and that the data length is valid.")
             case .crashedHosts: throw .crashedHosts
-            case .noEndpoint:
+            case .noEndpoint, .missingKey:
                 throw ManagementError(
                     .operationFailed, detail: "No HSM that can \(what.quotable) is in service.\(why)",
                     whatToDo: "'hsmcluster status' shows which HSMs are faulty, drained or unreachable.")
@@ -234,14 +226,6 @@ struct KeyUse: ServicePart {
 }
 
 extension KeyView {
-    /// The usable routes to HSMs that list a mechanism. Others may not even accept its keys.
-    fileprivate func usable(offering mechanism: UInt64) -> EndpointSet {
-        guard let offer = directory.offers.first(where: { $0.mechanism.type == mechanism }) else {
-            return usable
-        }
-        return offer.endpoints.reduce(EndpointSet()) { $0.union(table.routes(to: $1)) }.intersection(usable)
-    }
-
     /// The places of those requests that an HSM answers at once, since it encrypts for them all together. What it
     /// computes for each card is asked for singly, so that several endpoints share the work; so is what has no plan,
     /// since its refusal would be that of the whole group.
@@ -267,8 +251,8 @@ extension KeyView {
     }
 
     /// Who can derive these cards' keys, all from one master key, and how; nil when nobody can directly.
-    fileprivate func diversification(_ requests: [DiversifyKey], by calls: EndpointCalls) -> EndpointCalls
-        .Part?
+    fileprivate func diversification(_ requests: [DiversifyKey], within time: Duration)
+        -> EndpointCalls.Part?
     {
         guard let first = requests.first, let master = master(first.master) else { return nil }
         // Older token hosts do not check the key, so restricted keys go over the control socket.
@@ -277,17 +261,15 @@ extension KeyView {
         else {
             return nil
         }
-        let holders = holders(of: master.key)
-        guard !holders.isEmpty else { return nil }
+        guard !master.key.replicas.isEmpty else { return nil }
+        let derivations: [DiversificationRequest] = requests.map(\.request)
         return EndpointCalls.Part(
-            eligible: holders, check: calls.check(of: master.key, in: self), isDivisible: requests.count > 1
-        ) {
-            endpoint in
-            self.table.identifier(of: master.key, on: endpoint).map {
-                .diversify(
-                    identity: $0, algorithm: master.algorithm, requests.map(\.request),
-                    reveals: first.reveals)
-            }
+            call: call(with: master.key, within: time), key: .stored(master.key),
+            isDivisible: requests.count > 1
+        ) { key in
+            let identity: [UInt8] = if case .clusterKey(_, let identifier)? = key { identifier } else { [] }
+            return .diversify(
+                identity: identity, algorithm: master.algorithm, derivations, reveals: first.reveals)
         }
     }
 }

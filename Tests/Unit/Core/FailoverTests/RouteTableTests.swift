@@ -85,11 +85,10 @@ import Testing
 
     @Test func silentNodeCostsAComparedCallOneHedgeTime() throws {
         let table = try table()
-        var operation = RoutedOperation<Int>(table.router.begin(at: at(0)), by: table.router, rule: .compared)
+        var operation = RoutedOperation(table.router.begin(at: at(0)), by: table.router, rule: .compared)
         func send(at time: Int64) -> [RouteTable.Route] {
             var routes: [RouteTable.Route] = []
             while case .send(let position, _) = operation.next(at: at(time)) {
-                operation.sent(position, to: position)
                 routes.append(table.routes[position])
             }
             return routes

@@ -64,9 +64,10 @@ struct VoteWorld {
     {
         var call = router.begin(eligible: eligible, deadline: limit.map { now + $0 }, at: now)
         call.type = CallType(mechanism: mechanism).with(key: key)
-        var way = RoutedOperation<Int>(call, by: router, rule: rule)
+        var way = RoutedOperation(call, by: router, rule: rule)
         way.mayBeRandomized = mayBeRandomized
-        defer { _ = way.finish(at: now) }
+        defer { way.finish(at: now) }
+        var inFlight: [Int] = []
         (asked, askedAtOnce) = ([], 0)
         var sentAt: [Int: Instant] = [:]
         var expiresAt: [Int: Instant] = [:]
@@ -75,18 +76,17 @@ struct VoteWorld {
             case .send(let route, _):
                 asked.append(route / routes)
                 (sentAt[route], expiresAt[route]) = (now, way.deadline)
-                way.sent(route, to: route)
+                inFlight.append(route)
             case .wait(let until):
                 if askedAtOnce == 0 { askedAtOnce = asked.count }
-                if let expired = way.flights.firstIndex(where: { now > expiresAt[$0.endpoint, default: now] })
-                {
+                if let expired = inFlight.firstIndex(where: { now > expiresAt[$0, default: now] }) {
                     let lost = Classification(returnValue: nil, failureClass: .gone)
-                    way.ended(on: way.land(expired).endpoint, .failure(lost), at: now)
+                    way.ended(on: inFlight.remove(at: expired), .failure(lost), at: now)
                     continue
                 }
-                let position = way.flights.firstIndex {
-                    let (hsm, waited) = ($0.endpoint / routes, now - sentAt[$0.endpoint, default: now])
-                    if lateRoutes.contains($0.endpoint) || hsm == 1 && waited < latency { return false }
+                let position = inFlight.firstIndex {
+                    let (hsm, waited) = ($0 / routes, now - sentAt[$0, default: now])
+                    if lateRoutes.contains($0) || hsm == 1 && waited < latency { return false }
                     if hsm == 0, waited < firstLatency { return false }
                     return switch hsms[hsm] {
                     case .hung, .servingOthers: false
@@ -104,7 +104,7 @@ struct VoteWorld {
                     }
                 }
                 guard let position else { continue }
-                let route = way.land(position).endpoint
+                let route = inFlight.remove(at: position)
                 if deadRoutes.contains(route) {
                     way.ended(on: route, .notDelivered, at: now)
                 } else if let ballot = answer(of: route / routes) {
@@ -122,7 +122,7 @@ struct VoteWorld {
                 } else {
                     way.ended(on: route, .notDelivered, at: now)
                 }
-            case .letGo: break
+            case .cancel(let route): inFlight.removeAll { $0 == route }
             case .accept(let position):
                 let ballot = way.vote.answers[position].ballot
                 return way.vote.confirmed == nil ? .unconfirmed(ballot) : .confirmed(ballot)

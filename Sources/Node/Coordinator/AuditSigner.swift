@@ -132,14 +132,20 @@ extension ServicePart {
     /// The first signature of an HSM that is valid. A record cannot be withdrawn, so it is verified in software.
     func sign(_ message: [UInt8], with key: ManagedKey, _ node: Node) async -> [UInt8]? {
         guard let request = key.signing(message), let publicKey = key.signatureKey else { return nil }
-        for name in reachable(node) where key.replicas[name]?.isVerified == true {
-            guard
-                case .success(.computed(let signature)) = await call(
-                    name, request, within: ClusterAccess.signingDeadline)
-            else { continue }
-            if publicKey.verifies(signature, of: message) { return signature }
+        let holders: [EndpointName] = reachable(node).filter { key.replicas[$0]?.isVerified == true }
+        let time: Duration = ClusterAccess.signingDeadline
+        let outcome = await handle.calls.perform(
+            onFirstOf: holders, eachWithin: time, accepts: { $0.computed != nil }
+        ) { name in
+            let outcome: SocketTransport.Outcome = await call(name, request, within: time)
+            guard case .success(.computed(let signature)) = outcome,
+                !publicKey.verifies(signature, of: message)
+            else {
+                return outcome
+            }
             handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
+            return .failure(EndpointFailure(.keyMismatch, detail: "its signature is invalid"))
         }
-        return nil
+        return try? outcome.get().computed
     }
 }

@@ -1,4 +1,5 @@
 import ClusterModel
+import Failover
 import KeyCatalog
 import ManagementModel
 import NodeCore
@@ -110,26 +111,28 @@ extension ClusterKeys {
     func packages(
         by request: EndpointRequest, count: Int, from names: [EndpointName], _ requestID: RequestID
     ) async throws(ManagementError) -> CombinedKey {
-        var reasons: [String] = []
-        // Whether asking again would be of no use.
-        var isFinal = !names.isEmpty
-        for name in names {
-            switch await call(name, request, within: KeyCallLimits.combining) {
-            case .success(.combined(let combined)) where combined.packages.count == count:
-                return combined
-            case .success:
-                reasons.append("\(name): the token host returned an unexpected response")
-                isFinal = false
-            case .failure(let failure) where failure.kind == .componentRefused:
-                throw ManagementError(
-                    .componentRefused, detail: "The cluster rejected the request: \(failure.detail).",
-                    requestID: requestID)
-            case .failure(let failure):
-                reasons.append("\(name): \(failure.detail)")
-                isFinal =
-                    isFinal && [.keyNotFound, .keyMismatch, .mechanismMissing].contains(failure.kind)
-            }
+        func isComplete(_ reply: EndpointReply) -> Bool {
+            if case .combined(let combined) = reply { combined.packages.count == count } else { false }
         }
+        let outcome = await handle.calls.perform(
+            onFirstOf: names, eachWithin: KeyCallLimits.combining, accepts: isComplete
+        ) {
+            await call($0, request, within: KeyCallLimits.combining)
+        }
+        if case .success(.combined(let combined)) = outcome { return combined }
+        guard case .failure(let error) = outcome else { throw unexpected(requestID) }
+        if error.failure == .crashedHosts { throw .crashedHosts }
+        let (errors, reasons): ([EndpointFailure], [String]) = (error.socketErrors, error.reasons)
+        if let last = errors.last, last.kind == .componentRefused {
+            throw ManagementError(
+                .componentRefused, detail: "The cluster rejected the request: \(last.detail).",
+                requestID: requestID)
+        }
+        // Whether asking again would be of no use.
+        let isFinal: Bool =
+            !names.isEmpty
+            && errors.count { [.keyNotFound, .keyMismatch, .mechanismMissing].contains($0.kind) }
+                == names.count
         throw ManagementError(
             isFinal ? .keyUnknown : .notEnoughEndpoints,
             detail: reasons.isEmpty

@@ -104,29 +104,20 @@ extension KeyUse {
             let isRequired: Bool =
                 mode == .required || mode == .off && key != nil && configuration.resultChecks.isSampleRequired
             let mayBeUnchecked = checkFailure == nil && !isRequired && !(isOverloaded && mode == .preferred)
-            for name in reachable(node)
-            where mayBeUnchecked && holders.contains(name) && !serving.contains(name)
-                && node.catalog.endpoints[name]?.fault == nil
-            {
-                switch await call(name, request, within: patience).map(payload) {
-                case .success(let value?):
-                    if mode == .preferred {
-                        if let key, await loop.isIntact(key.operation, on: name) != true {
-                            handle.activity.results.record([
-                                ResultReport(.suspect, on: name, key: key.operation)
-                            ])
-                            reasons.append("\(name): its replica has not passed its check")
-                            continue
-                        }
-                        handle.activity.results.record([
-                            ResultReport(
-                                .unchecked(count: 1), on: name, key: key?.operation, card: card?.description)
-                        ])
-                    }
-                    return value
-                case .success: reasons.append("\(name): the token host returned an unexpected response")
-                case .failure(let failure): reasons.append("\(name): \(failure.detail)")
-                }
+            let fallbacks: [EndpointName] = reachable(node).filter {
+                mayBeUnchecked && holders.contains($0) && !serving.contains($0)
+                    && node.catalog.endpoints[$0]?.fault == nil
+            }
+            let outcome = await handle.calls.perform(
+                onFirstOf: fallbacks, eachWithin: patience + KeyUseLimits.deadline,
+                accepts: { payload($0) != nil }
+            ) {
+                await callUnchecked(
+                    $0, request, proving: mode == .preferred ? key : nil, for: card, within: patience)
+            }
+            switch outcome {
+            case .success(let reply): if let value = payload(reply) { return value }
+            case .failure(let error): reasons += error.reasons
             }
         }
         // Last, so that a key that has replicas is used inside the HSMs.
@@ -143,6 +134,23 @@ extension KeyUse {
                 detail: reasons.isEmpty
                     ? "This node cannot reach an endpoint that can use \(key?.label ?? "the factory key")."
                     : reasons.joined(separator: "; ") + ".")
+    }
+
+    /// Uses one HSM without comparison. Its replica of `key` must then pass its check.
+    private func callUnchecked(
+        _ name: EndpointName, _ request: EndpointRequest, proving key: MasterKey?, for card: CredentialName?,
+        within time: Duration
+    ) async -> SocketTransport.Outcome {
+        let outcome: SocketTransport.Outcome = await call(name, request, within: time)
+        guard case .success = outcome, let key else { return outcome }
+        guard await loop.isIntact(key.operation, on: name) == true else {
+            handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
+            return .failure(EndpointFailure(.keyMismatch, detail: "its replica has not passed its check"))
+        }
+        handle.activity.results.record([
+            ResultReport(.unchecked(count: 1), on: name, key: key.operation, card: card?.description)
+        ])
+        return outcome
     }
 
     /// Derives a key of a card, with its value only when `reveals`.

@@ -5,20 +5,51 @@
 /// Key types.
 package enum CKK: PKCS11Names {
     @inlinable package static var RSA: UInt64 { 0x0 }
+    @inlinable package static var DSA: UInt64 { 0x1 }
+    @inlinable package static var DH: UInt64 { 0x2 }
     @inlinable package static var EC: UInt64 { 0x3 }
+    @inlinable package static var X9_42_DH: UInt64 { 0x4 }
     @inlinable package static var GENERIC_SECRET: UInt64 { 0x10 }
+    @inlinable package static var RC2: UInt64 { 0x11 }
+    @inlinable package static var RC4: UInt64 { 0x12 }
     @inlinable package static var DES: UInt64 { 0x13 }
     @inlinable package static var DES2: UInt64 { 0x14 }
     @inlinable package static var DES3: UInt64 { 0x15 }
+    @inlinable package static var CAST: UInt64 { 0x16 }
+    @inlinable package static var CAST3: UInt64 { 0x17 }
+    @inlinable package static var CAST128: UInt64 { 0x18 }
+    @inlinable package static var RC5: UInt64 { 0x19 }
+    @inlinable package static var IDEA: UInt64 { 0x1A }
     @inlinable package static var CDMF: UInt64 { 0x1E }
     @inlinable package static var AES: UInt64 { 0x1F }
+    @inlinable package static var BLOWFISH: UInt64 { 0x20 }
+    @inlinable package static var TWOFISH: UInt64 { 0x21 }
+    @inlinable package static var SECURID: UInt64 { 0x22 }
+    @inlinable package static var HOTP: UInt64 { 0x23 }
+    @inlinable package static var ACTI: UInt64 { 0x24 }
+    @inlinable package static var CAMELLIA: UInt64 { 0x25 }
+    @inlinable package static var ARIA: UInt64 { 0x26 }
+    @inlinable package static var SEED: UInt64 { 0x2F }
+    @inlinable package static var GOSTR3410: UInt64 { 0x30 }
+    @inlinable package static var GOST28147: UInt64 { 0x32 }
+    @inlinable package static var CHACHA20: UInt64 { 0x33 }
+    @inlinable package static var POLY1305: UInt64 { 0x34 }
+    @inlinable package static var AES_XTS: UInt64 { 0x35 }
+    @inlinable package static var SALSA20: UInt64 { 0x3E }
     @inlinable package static var EC_EDWARDS: UInt64 { 0x40 }
+    @inlinable package static var EC_MONTGOMERY: UInt64 { 0x41 }
+    @inlinable package static var HKDF: UInt64 { 0x42 }
     @inlinable package static var ML_DSA: UInt64 { 0x4A }
 
     package static var prefix: String { "CKK_" }
     package static let names: [UInt64: String] = [
-        RSA: "RSA", EC: "EC", GENERIC_SECRET: "GENERIC_SECRET", DES: "DES", DES2: "DES2", DES3: "DES3",
-        CDMF: "CDMF", AES: "AES", EC_EDWARDS: "EC_EDWARDS", ML_DSA: "ML_DSA",
+        RSA: "RSA", DSA: "DSA", DH: "DH", EC: "EC", X9_42_DH: "X9_42_DH", GENERIC_SECRET: "GENERIC_SECRET",
+        RC2: "RC2", RC4: "RC4", DES: "DES", DES2: "DES2", DES3: "DES3", CAST: "CAST", CAST3: "CAST3",
+        CAST128: "CAST128", RC5: "RC5", IDEA: "IDEA", CDMF: "CDMF", AES: "AES", BLOWFISH: "BLOWFISH",
+        TWOFISH: "TWOFISH", SECURID: "SECURID", HOTP: "HOTP", ACTI: "ACTI", CAMELLIA: "CAMELLIA",
+        ARIA: "ARIA", SEED: "SEED", GOSTR3410: "GOSTR3410", GOST28147: "GOST28147", CHACHA20: "CHACHA20",
+        POLY1305: "POLY1305", AES_XTS: "AES_XTS", SALSA20: "SALSA20", EC_EDWARDS: "EC_EDWARDS",
+        EC_MONTGOMERY: "EC_MONTGOMERY", HKDF: "HKDF", ML_DSA: "ML_DSA",
     ]
 }
 
@@ -47,7 +78,6 @@ package enum CKM: PKCS11Names {
     @inlinable package static var RSA_X_509: UInt64 { 0x3 }
     @inlinable package static var RSA_PKCS_OAEP: UInt64 { 0x9 }
     @inlinable package static var RSA_PKCS_PSS: UInt64 { 0xD }
-    @inlinable package static var SHA1_RSA_PKCS_PSS: UInt64 { 0xE }
     @inlinable package static var DSA_KEY_PAIR_GEN: UInt64 { 0x10 }
     @inlinable package static var ML_DSA_KEY_PAIR_GEN: UInt64 { 0x1C }
     @inlinable package static var ML_DSA: UInt64 { 0x1D }
@@ -62,9 +92,6 @@ package enum CKM: PKCS11Names {
     @inlinable package static var SHA512_RSA_PKCS_PSS: UInt64 { 0x45 }
     @inlinable package static var SHA224_RSA_PKCS: UInt64 { 0x46 }
     @inlinable package static var SHA224_RSA_PKCS_PSS: UInt64 { 0x47 }
-    @inlinable package static var SHA3_256_RSA_PKCS_PSS: UInt64 { 0x63 }
-    @inlinable package static var SHA3_512_RSA_PKCS_PSS: UInt64 { 0x65 }
-    @inlinable package static var SHA3_224_RSA_PKCS_PSS: UInt64 { 0x67 }
     @inlinable package static var DES2_KEY_GEN: UInt64 { 0x130 }
     @inlinable package static var DES3_KEY_GEN: UInt64 { 0x131 }
     @inlinable package static var DES3_ECB: UInt64 { 0x132 }
@@ -121,7 +148,6 @@ package enum CKM: PKCS11Names {
     @inlinable package static var DES3_CBC_ENCRYPT_DATA: UInt64 { 0x1103 }
     @inlinable package static var AES_ECB_ENCRYPT_DATA: UInt64 { 0x1104 }
     @inlinable package static var AES_CBC_ENCRYPT_DATA: UInt64 { 0x1105 }
-    @inlinable package static var CHACHA20: UInt64 { 0x1226 }
     @inlinable package static var DSA_PARAMETER_GEN: UInt64 { 0x2000 }
     @inlinable package static var DSA_FIPS_G_GEN: UInt64 { 0x2005 }
     @inlinable package static var AES_OFB: UInt64 { 0x2104 }

@@ -20,9 +20,8 @@ extension Operation {
         case .data(let function, _, let mechanism, _, _):
             mechanism.isComparable(in: function)
         case .wrap(_, let mechanism, _): mechanism.isComparable(in: .encrypt)
-        // Tokens truncate an agreed secret at different ends.
         case .derive(_, let mechanism, _), .deriveValue(_, let mechanism, _):
-            mechanism.family != .keyAgreement
+            mechanism.properties.determinism != .exceptTruncation
         case .unwrap, .fingerprint: true
         // Tokens compute the check value of a derived key in different ways.
         case .getAttributes(_, let types): types.contains(CKA.VALUE)
@@ -51,7 +50,7 @@ extension Operation {
             let used: WireMechanism? =
                 if case .fingerprint = self { .fingerprint(ofKeyType: type) } else { mechanism }
             // A DES mechanism ignores the parity of its own key, but not that of a key which it wraps.
-            return used.map { position > 0 || !$0.usesDES } ?? false
+            return used.map { position > 0 || MechanismTable.row($0.type)?.keys.areDES != true } ?? false
         }
     }
 

@@ -5,65 +5,68 @@ import ClusterModel
 
 extension WireMechanism {
     package var family: MechanismFamily? { MechanismTable.row(type)?.family }
+    package var properties: MechanismFamily.Properties { (family ?? .unsupported).properties }
+
+    package var generatesDomainParameters: Bool {
+        MechanismTable.row(type)?.generatesDomainParameters == true
+    }
+
+    package var searchesForPrimes: Bool { MechanismTable.row(type)?.searchesForPrimes == true }
 
     /// Whether two HSMs can be expected to return the same result. Wrapping counts as encryption.
     package func isComparable(in function: DataFunction) -> Bool {
-        switch family {
-        case .mac, .cipher, .paddedCipher, .keyWrap, .paddedKeyWrap, .ambiguous: true
-        case .authenticated: function == .decrypt || function == .verify || !letsHSMChooseNonce
-        case .rawRSA: function == .encrypt || function == .decrypt
-        case .rsaOAEP: function == .decrypt
-        // Some tokens hide invalid padding by returning arbitrary data, which a comparison would reveal.
-        case .rsaPKCS: false
-        case .unsupported, .generation, .digest, .signature, .randomizedKeyWrap, .derivation, .keyAgreement,
-            nil:
-            false
+        let properties = properties
+        switch properties.functions {
+        case .mac, .encryption, .wrapping: break
+        // Signatures are verified with the public key instead.
+        case .encryptionAndSignature: guard function == .encrypt || function == .decrypt else { return false }
+        case .signature, .noFunction, .generation, .derivation, .digest: return false
+        }
+        return switch properties.determinism {
+        case .deterministic, .tokenDependent:
+            properties.iv != .nonce || function == .decrypt || function == .verify || !letsHSMChooseNonce
+        // Some tokens hide invalid PKCS #1 v1.5 padding by returning arbitrary data, which a comparison would reveal.
+        case .randomized:
+            function == .decrypt && properties.functions.encrypts && properties.padding != .pkcs1
+        case .exceptTruncation: false
         }
     }
 
     /// Whether an HSM could use an IV of its own although the parameter does not ask for that.
     package func mayBeRandomized(in function: DataFunction) -> Bool {
         guard function == .encrypt || function == .sign else { return false }
-        return switch family {
-        case .authenticated, .keyWrap, .paddedKeyWrap: true
-        case .cipher, .paddedCipher, .ambiguous: function == .encrypt && layout?.ignoresOthers == false
-        case .unsupported, .generation, .digest, .signature, .mac, .randomizedKeyWrap, .rawRSA, .rsaPKCS,
-            .rsaOAEP, .derivation, .keyAgreement, nil:
-            false
+        return switch properties.iv {
+        case .nonce, .predefined: true
+        case .required: function == .encrypt && layout?.ignoresOthers == false
+        case .noIV, .nonstandard: false
         }
     }
 
     /// Whether a correct HSM can call input of the right length invalid.
     package func validatesInput(in function: DataFunction) -> Bool {
         guard function == .decrypt else { return function.valueForBadInput != nil }
-        return family != .cipher && family != .ambiguous && family != .rawRSA
+        return family != .cipher && family != .ambiguousCipher && family != .rawRSA
     }
 
     /// Whether decryption removes padding. Some tokens return arbitrary data for invalid padding.
     var isPadded: Bool {
-        switch family {
-        case .paddedCipher, .paddedKeyWrap, .rsaPKCS, .rsaOAEP: true
-        case .unsupported, .generation, .digest, .signature, .mac, .cipher, .authenticated, .keyWrap,
-            .randomizedKeyWrap, .ambiguous, .rawRSA, .derivation, .keyAgreement, nil:
-            false
-        }
+        let properties = properties
+        return properties.functions.encrypts && properties.padding != .unpadded
     }
 
     /// Whether correct tokens may read the mechanism or this parameter differently. Their results are still compared,
     /// but an application must not be able to have one make of HSM outvoted by another.
     var isAmbiguous: Bool {
-        switch family {
-        case .ambiguous, .paddedKeyWrap, .rawRSA: true
-        // Only some tokens use an IV here.
-        case .mac: parameter != .none && layout?.ignoresOthers == true
-        case .keyWrap: parameter != .none
+        let properties = properties
+        guard properties.determinism != .tokenDependent else { return true }
+        return switch properties.iv {
+        case .nonstandard: parameter != .none && layout?.ignoresOthers == true
+        case .predefined: parameter != .none
         // Tokens have different defaults for a missing IV.
-        case .cipher, .paddedCipher: parameter == .none && layout?.ignoresOthers == false
+        case .required: parameter == .none && layout?.ignoresOthers == false
         // Tokens differ in which of the two lengths they use.
-        case .authenticated: gcmIV.map { $0.statedBits != $0.bits } ?? false
-        case .unsupported, .generation, .digest, .signature, .randomizedKeyWrap, .rsaPKCS, .rsaOAEP,
-            .derivation, .keyAgreement, nil:
-            false
+        case .nonce: gcmIV.map { $0.statedBits != $0.bits } ?? false
+        case .noIV: false
         }
     }
 
@@ -75,8 +78,6 @@ extension WireMechanism {
         default: WireMechanism(CKM.SHA256_HMAC)
         }
     }
-
-    var usesDES: Bool { MechanismTable.row(type)?.name.hasPrefix("DES") == true }
 
     private var layout: ParameterLayout? { MechanismTable.row(type)?.layout }
 

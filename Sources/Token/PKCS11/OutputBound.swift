@@ -1,15 +1,13 @@
+internal import ClusterModel
+
 // How large a buffer a module is offered. Some tokens end the operation when a buffer is too short, and asking for the
 // length first costs a round trip to the HSM, so every call offers an upper bound of its output.
 
 extension MechanismType {
     /// The most bytes by which the output of an operation can exceed its input.
     var outputBound: Int {
-        switch rawValue {
-        // SLH-DSA and its pre-hashed variants, HSS and XMSS, and mechanisms that are newer or a vendor's.
-        case 0x2E, 0x34...0x3F, 0x4032...: Limits.offeredBytes
-        // ML-DSA-87 needs 4,627 bytes, and this also covers an RSA modulus of 65,536 bits.
-        default: 8_192
-        }
+        // A mechanism without a row, such as SLH-DSA or a vendor's, gets the largest buffer.
+        MechanismTable.row(UInt64(rawValue))?.family.properties.outputBound ?? Limits.offeredBytes
     }
 }
 

@@ -19,7 +19,7 @@ struct UntrustedInput {
 extension UntrustedInput {
     init?(of function: DataFunction, _ mechanism: UInt64) {
         guard let value = function.valueForBadInput else { return nil }
-        let isMAC = [.mac, .authenticated, .ambiguous].contains(MechanismTable.row(mechanism)?.family)
+        let isMAC = WireMechanism(mechanism).properties.functions == .mac
         self.init(kind: function == .decrypt ? .ciphertext : isMAC ? .mac : .signature, returnValue: value)
     }
 }

@@ -16,30 +16,10 @@ extension DirectoryView {
     }
 
     /// Nil for the key types that HSMs generally have.
-    private static func mechanisms(ofKeyType type: UInt64) -> ClosedRange<UInt64>? {
-        func range(_ first: CK_MECHANISM_TYPE, _ last: CK_MECHANISM_TYPE) -> ClosedRange<UInt64> {
-            UInt64(first)...UInt64(last)
+    private static func mechanisms(ofKeyType type: UInt64) -> [UInt64]? {
+        guard let kind = ApplicationKey.Kind(keyType: type) else {
+            return MechanismTable.mechanisms(indicating: type)
         }
-        if let kind = ApplicationKey.Kind(keyType: type) {
-            guard kind.needsQualification, let signature = kind.descriptor.signatures.first else {
-                return nil
-            }
-            return signature.number...signature.number
-        }
-        switch CK_KEY_TYPE(clamping: type) {
-        case CKK_DSA: return range(CKM_DSA_KEY_PAIR_GEN, CKM_DSA_SHA512)
-        case CKK_DH: return range(CKM_DH_PKCS_KEY_PAIR_GEN, CKM_DH_PKCS_DERIVE)
-        case CKK_RC2: return range(CKM_RC2_KEY_GEN, CKM_RC2_CBC_PAD)
-        case CKK_DES: return range(CKM_DES_KEY_GEN, CKM_DES_CBC_PAD)
-        case CKK_CDMF: return range(CKM_CDMF_KEY_GEN, CKM_CDMF_CBC_PAD)
-        case CKK_CAMELLIA: return range(CKM_CAMELLIA_KEY_GEN, CKM_CAMELLIA_CBC_PAD)
-        case CKK_ARIA: return range(CKM_ARIA_KEY_GEN, CKM_ARIA_CBC_PAD)
-        case CKK_SEED: return range(CKM_SEED_KEY_GEN, CKM_SEED_CBC_PAD)
-        case chaCha20KeyType: return CKM.CHACHA20...CKM.CHACHA20
-        default: return nil
-        }
+        return kind.needsQualification ? kind.descriptor.signatures.map { $0.number } : nil
     }
-
-    /// CKK_CHACHA20, which the header lacks.
-    private static var chaCha20KeyType: CK_KEY_TYPE { 0x33 }
 }

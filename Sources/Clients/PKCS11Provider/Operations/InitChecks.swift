@@ -21,70 +21,18 @@ struct InitArguments: Equatable {
     /// False if a token is likely to reject them (PKCS#11 v2.40 current mechanisms).
     var looksSuitable: Bool {
         guard isPermitted else { return false }
-        guard let rule = MechanismRule(mechanism) else { return true }
-        if let keyType, !rule.keyTypes.contains(keyType) { return false }
-        if let keyBytes, keyBytes < rule.minimumKeyBytes { return false }
-        if let wanted = rule.parameterBytes, parameterBytes != wanted { return false }
+        guard let row = MechanismTable.row(mechanism), row.family != .unsupported else { return true }
+        if let keyType, !row.keys.allows(keyType) { return false }
+        if let keyBytes, keyBytes < row.minimumKeyBytes { return false }
+        if let wanted = row.ivBytes, parameterBytes != wanted { return false }
+        let functions = row.family.properties.functions
         return switch function {
-        case .digest: rule.purpose == .digest
-        case .encrypt: rule.encrypts && keyClass != UInt64(CKO_PRIVATE_KEY)
-        case .decrypt: rule.encrypts && keyClass != UInt64(CKO_PUBLIC_KEY)
-        case .sign: rule.signs && keyClass != UInt64(CKO_PUBLIC_KEY)
-        case .verify: rule.signs && keyClass != UInt64(CKO_PRIVATE_KEY)
+        case .digest: functions == .digest
+        case .encrypt: functions.encrypts && keyClass != UInt64(CKO_PRIVATE_KEY)
+        case .decrypt: functions.encrypts && keyClass != UInt64(CKO_PUBLIC_KEY)
+        case .sign: functions.signs && keyClass != UInt64(CKO_PUBLIC_KEY)
+        case .verify: functions.signs && keyClass != UInt64(CKO_PRIVATE_KEY)
         case .signRecover, .verifyRecover: true
-        }
-    }
-}
-
-/// What a standard mechanism does and requires.
-private struct MechanismRule {
-    enum Purpose { case cipher, signature, cipherAndSignature, digest }
-
-    let purpose: Purpose
-    let keyTypes: ClosedRange<UInt64>
-    var minimumKeyBytes: UInt64 = 0
-    var parameterBytes: Int?
-
-    var encrypts: Bool { purpose == .cipher || purpose == .cipherAndSignature }
-    var signs: Bool { purpose == .signature || purpose == .cipherAndSignature }
-}
-
-extension MechanismRule {
-    init?(_ mechanism: UInt64) {
-        func only(_ type: CK_KEY_TYPE) -> ClosedRange<UInt64> { UInt64(type)...UInt64(type) }
-        func hmac(_ bytes: UInt64) -> Self {
-            Self(purpose: .signature, keyTypes: only(CKK_GENERIC_SECRET), minimumKeyBytes: bytes)
-        }
-        let tripleDES = UInt64(CKK_DES2)...UInt64(CKK_DES3)
-        switch CK_MECHANISM_TYPE(clamping: mechanism) {
-        case CKM_RSA_PKCS, CKM_RSA_X_509: self.init(purpose: .cipherAndSignature, keyTypes: only(CKK_RSA))
-        case CKM_RSA_PKCS_OAEP: self.init(purpose: .cipher, keyTypes: only(CKK_RSA))
-        case CKM_SHA1_RSA_PKCS, CKM_RSA_PKCS_PSS, CKM_SHA1_RSA_PKCS_PSS,
-            CKM_SHA256_RSA_PKCS...CKM_SHA224_RSA_PKCS_PSS:
-            self.init(purpose: .signature, keyTypes: only(CKK_RSA))
-        case CKM_ECDSA...CKM_ECDSA_SHA512: self.init(purpose: .signature, keyTypes: only(CKK_EC))
-        case CK_MECHANISM_TYPE(CKM.ML_DSA): self.init(purpose: .signature, keyTypes: CKK.ML_DSA...CKK.ML_DSA)
-        case CKM_AES_ECB, CKM_AES_CTR, CKM_AES_GCM, CKM_AES_CCM:
-            self.init(purpose: .cipher, keyTypes: only(CKK_AES))
-        case CKM_AES_CBC, CKM_AES_CBC_PAD:
-            self.init(purpose: .cipher, keyTypes: only(CKK_AES), parameterBytes: 16)
-        case CKM_AES_MAC, CKM_AES_CMAC: self.init(purpose: .signature, keyTypes: only(CKK_AES))
-        case CKM_DES3_ECB: self.init(purpose: .cipher, keyTypes: tripleDES)
-        case CKM_DES3_CBC, CKM_DES3_CBC_PAD:
-            self.init(purpose: .cipher, keyTypes: tripleDES, parameterBytes: 8)
-        case CKM_DES3_MAC, CKM_DES3_CMAC: self.init(purpose: .signature, keyTypes: tripleDES)
-        case CKM_DES_ECB: self.init(purpose: .cipher, keyTypes: only(CKK_DES))
-        case CKM_DES_CBC, CKM_DES_CBC_PAD:
-            self.init(purpose: .cipher, keyTypes: only(CKK_DES), parameterBytes: 8)
-        case CKM_MD5_HMAC: self = hmac(16)
-        case CKM_SHA_1_HMAC: self = hmac(20)
-        case CKM_SHA224_HMAC: self = hmac(28)
-        case CKM_SHA256_HMAC: self = hmac(32)
-        case CKM_SHA384_HMAC: self = hmac(48)
-        case CKM_SHA512_HMAC: self = hmac(64)
-        case CKM_MD5, CKM_SHA_1, CKM_SHA224, CKM_SHA256, CKM_SHA384, CKM_SHA512:
-            self.init(purpose: .digest, keyTypes: 0...UInt64.max)
-        default: return nil
         }
     }
 }

@@ -20,51 +20,6 @@ struct Prehash: Sendable {
     fileprivate var hsm: String?
 }
 
-/// A hash function with the mechanisms that use it (PKCS#11 v3.0 current mechanisms).
-private struct HashMechanisms {
-    /// OpenSSL's name.
-    var name: String
-    var digest: UInt64
-    var pkcs1: UInt64?
-    var pss: UInt64?
-    var ecdsa: UInt64?
-    /// The content of its OID.
-    var oid: [UInt8] = []
-
-    private static func nist(_ arc: UInt8) -> [UInt8] { [0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, arc] }
-
-    static let all: [HashMechanisms] = [
-        Self(
-            name: "SHA1", digest: CKM.SHA_1, pkcs1: 0x6, pss: CKM.SHA1_RSA_PKCS_PSS, ecdsa: 0x1042,
-            oid: [0x2B, 0xE, 3, 2, 0x1A]),
-        Self(
-            name: "SHA224", digest: CKM.SHA224, pkcs1: CKM.SHA224_RSA_PKCS, pss: CKM.SHA224_RSA_PKCS_PSS,
-            ecdsa: CKM.ECDSA_SHA224, oid: nist(4)),
-        Self(
-            name: "SHA256", digest: CKM.SHA256, pkcs1: CKM.SHA256_RSA_PKCS, pss: CKM.SHA256_RSA_PKCS_PSS,
-            ecdsa: CKM.ECDSA_SHA256, oid: nist(1)),
-        Self(
-            name: "SHA384", digest: CKM.SHA384, pkcs1: CKM.SHA384_RSA_PKCS, pss: CKM.SHA384_RSA_PKCS_PSS,
-            ecdsa: CKM.ECDSA_SHA384, oid: nist(2)),
-        Self(
-            name: "SHA512", digest: CKM.SHA512, pkcs1: CKM.SHA512_RSA_PKCS, pss: CKM.SHA512_RSA_PKCS_PSS,
-            ecdsa: CKM.ECDSA_SHA512, oid: nist(3)),
-        Self(
-            name: "SHA3-224", digest: 0x2B5, pkcs1: 0x66, pss: CKM.SHA3_224_RSA_PKCS_PSS, ecdsa: 0x1047,
-            oid: nist(7)),
-        Self(
-            name: "SHA3-256", digest: 0x2B0, pkcs1: 0x60, pss: CKM.SHA3_256_RSA_PKCS_PSS, ecdsa: 0x1048,
-            oid: nist(8)),
-        Self(name: "SHA3-384", digest: 0x2C0, pkcs1: 0x61, pss: 0x64, ecdsa: 0x1049, oid: nist(9)),
-        Self(
-            name: "SHA3-512", digest: 0x2D0, pkcs1: 0x62, pss: CKM.SHA3_512_RSA_PKCS_PSS, ecdsa: 0x104A,
-            oid: nist(10)),
-        Self(name: "MD5", digest: 0x210, pkcs1: 0x5, oid: [0x2A, 0x86, 0x48, 0x86, 0xF7, 0xD, 2, 5]),
-        Self(name: "SHA512-224", digest: 0x48),
-        Self(name: "SHA512-256", digest: 0x4C),
-    ]
-}
-
 /// How a signature mechanism that hashes is computed from a digest.
 struct DigestSigning: Sendable {
     /// OpenSSL's name of the hash function.
@@ -76,29 +31,28 @@ struct DigestSigning: Sendable {
     /// Nil if the mechanism has no such form, or if its parameter is one that the HSM should judge.
     /// - Parameter curve: CKA_EC_PARAMS of the key, if known.
     init?(_ requested: WireMechanism, curve: [UInt8]?) {
-        let type = requested.type
-        guard let hash = HashMechanisms.all.first(where: { [$0.pkcs1, $0.pss, $0.ecdsa].contains(type) })
+        guard let row = MechanismTable.row(requested.type), let hash = row.hash,
+            let identifiers = hash.identifiers, let substitute = row.family.mechanismForDigest
         else { return nil }
-        if type == hash.pss {
+        if row.family.properties.padding == .pss {
             // CK_RSA_PKCS_PSS_PARAMS begins with the hash function.
-            guard case .bytes(let parameter) = requested.parameter,
-                parameter.starts(with: ulongBytes(hash.digest))
+            guard case .bytes(let parameter) = requested.parameter, let digest = MechanismTable.digest(hash),
+                parameter.starts(with: ulongBytes(digest))
             else { return nil }
-            mechanism = WireMechanism(CKM.RSA_PKCS_PSS, requested.parameter)
         } else {
             guard requested.parameter == .none else { return nil }
-            mechanism = WireMechanism(type == hash.pkcs1 ? CKM.RSA_PKCS : CKM.ECDSA)
         }
-        (hashName, oid, self.curve) = (hash.name, hash.oid, curve)
+        mechanism = WireMechanism(substitute, requested.parameter)
+        (hashName, oid, self.curve) = (identifiers.name, identifiers.oid, curve)
     }
 
     /// The input of `mechanism`.
     func input(for digest: [UInt8]) -> [UInt8] {
-        switch mechanism.type {
-        case CKM.RSA_PKCS:
+        switch mechanism.family {
+        case .rsaPKCS:
             // DigestInfo (RFC 8017 §9.2).
             return DER.sequence(DER.sequence(DER.objectIdentifier(oid), DER.null), DER.octetString(digest))
-        case CKM.ECDSA:
+        case .ecdsa:
             // ECDSA ignores the bits beyond the length of the curve's order, but some HSMs reject them.
             let orderBytes = Self.curves.first { $0.oid == curve }?.orderBytes
             return Array(digest.prefix(orderBytes ?? digest.count))
@@ -121,8 +75,8 @@ extension Library {
     ) throws(Refusal) {
         let requested = operation.mechanism.mechanism
         guard let key = operation.key else {
-            guard requested.parameter == .none,
-                let name = HashMechanisms.all.first(where: { $0.digest == requested.type })?.name
+            guard requested.parameter == .none, let row = MechanismTable.row(requested.type),
+                row.family == .digest, let name = row.hash?.identifiers?.name
             else { return }
             operation.prehash = hash(name, of: operation).map { Prehash(hash: $0) }
             return

@@ -29,6 +29,44 @@ import Testing
         }
     }
 
+    @Test func keysAndHashesFitTheFamilyAndTheName() {
+        for row in MechanismTable.rows where row.family != .unsupported {
+            #expect((row.keys == .noKey) == (row.family == .digest), "\(row.name)")
+            if row.name.hasPrefix("DES") { #expect(row.keys.areDES, "\(row.name)") }
+            if row.family == .digest { #expect(row.hash.flatMap(MechanismTable.digest) == row.type) }
+            guard let digest = row.hash.flatMap(MechanismTable.digest).flatMap(MechanismTable.row) else {
+                continue
+            }
+            let (name, hash): (String, String) = (row.name, digest.name)
+            #expect(name.contains(hash) || hash == "SHA_1" && name.contains("SHA1"), "\(name)")
+        }
+    }
+
+    @Test func onlyGenerationForRSADSAAndDHSearchesForPrimes() {
+        let parameters: [UInt64] = [0x2000, 0x2001, 0x2002]
+        let pairs: [UInt64] = [0x0, 0xA, 0x10, 0x20, 0x30]
+        let types: [UInt64] = MechanismTable.rows.map(\.type)
+        #expect(types.filter { WireMechanism($0).generatesDomainParameters } == parameters)
+        #expect(types.filter { WireMechanism($0).searchesForPrimes } == pairs + parameters)
+    }
+
+    @Test func sharedMechanismsIndicateNoKeyType() {
+        let singleDES: [UInt64] = Array(0x120...0x125)
+        #expect(MechanismTable.mechanisms(indicating: CKK.DES) == singleDES)
+        #expect(MechanismTable.mechanisms(indicating: CKK.EC_MONTGOMERY).isEmpty)
+    }
+
+    @Test func rsaIsComparedOnlyWhereThatIsSafe() {
+        func compared(_ type: UInt64) -> [DataFunction] {
+            DataFunction.allCases.filter(WireMechanism(type).isComparable)
+        }
+        #expect(compared(CKM.RSA_X_509) == [.encrypt, .decrypt])
+        #expect(compared(CKM.RSA_PKCS_OAEP) == [.decrypt])
+        for type in [CKM.RSA_PKCS, CKM.SHA256_RSA_PKCS, CKM.RSA_AES_KEY_WRAP] {
+            #expect(compared(type).isEmpty)
+        }
+    }
+
     @Test(arguments: [(0, 0), (0, 96), (0, 128), (16, 96)])
     func ivThatTheHSMChoosesIsNotCompared(bytes: Int, bits: UInt64) {
         #expect(!call(.encrypt, gcm(CKM.AES_GCM, ivBytes: bytes, ivBits: bits)).isComparable)

@@ -129,6 +129,11 @@ package final class ApplicationGateway: Sendable {
         mailbox.pendingRevocations.load(ordering: .sequentiallyConsistent) == 0
     }
 
+    /// Stops reporting this node's routes to these endpoints as ready, whatever their health pages say.
+    package func update(unusableEndpoints: [EndpointName]) {
+        mailbox.post(.unusableEndpoints(Set(unusableEndpoints.map(\.rawValue))))
+    }
+
     /// Tells all applications.
     package func update(_ condition: NodeCondition) { mailbox.post(.condition(condition)) }
 

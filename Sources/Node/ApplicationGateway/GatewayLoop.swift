@@ -148,6 +148,7 @@ final class GatewayLoop {
             state.relay(call, for: client, origin: client.name, respond: result.finish)
         case .directoryChanged: state.directory.expire()
         case .condition(let condition): state.condition = condition
+        case .unusableEndpoints(let names): state.unusableEndpoints = names
         case .rejectApplications(let reason, let exceptLocal):
             outage = (reason, exceptLocal ? nil : reason)
             swept.at = 0

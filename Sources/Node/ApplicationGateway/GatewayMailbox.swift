@@ -15,6 +15,7 @@ enum GatewayEvent: Sendable {
     case call(HostCall, RelayedCall)
     case directoryChanged
     case condition(NodeCondition)
+    case unusableEndpoints(Set<String>)
     case rejectApplications(reason: String?, exceptLocal: Bool)
     case revoked(Set<CertificateID>)
     case synchronized(DirectoryFreshness)

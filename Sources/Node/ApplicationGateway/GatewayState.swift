@@ -23,6 +23,8 @@ final class GatewayState {
     private(set) var statusGeneration: UInt64 = 1
     /// The node is about to stop. It reports no route as ready, so that new calls go elsewhere, but serves them all.
     var isDraining = false
+    /// From the node's `RouteStatus` values. A health page shows a failure sooner, but not a swapped token.
+    var unusableEndpoints: Set<String> = []
     /// When a call last continued a multi-part operation.
     private(set) var streamStepAt = Int64.min
     /// One connection to each token host, to read its health page.
@@ -93,7 +95,8 @@ final class GatewayState {
             if let client, client.isUnnoted { client.note(origin: "node \(settings.node), health check") }
             let health = client?.health
             let status = ApplicationHostStatus(
-                endpoint: endpoint, isReady: health?.state == .serving && !isDraining,
+                endpoint: endpoint,
+                isReady: health?.state == .serving && !isDraining && !unusableEndpoints.contains(endpoint),
                 outstanding: health?.outstanding ?? 0)
             guard health?.isSaturated == true else { return [status] }
             let name = SaturationEntry.name(for: endpoint)

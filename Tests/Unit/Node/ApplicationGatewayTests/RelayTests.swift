@@ -59,6 +59,15 @@ extension GatewayTests {
         #expect(stage.services[0].origins.withLock { $0.filter(\.isOwnWork).map(\.origin) } == ["node 1"])
     }
 
+    @Test func aRouteThatItsNodeFindsUnusableIsNotReportedAsReady() throws {
+        let stage = try GatewayStage(nodes: 2)
+        let route = RouteName("hsm-0", on: 2)
+        for isReady in [true, false, true] {
+            stage.gateways[1].update(unusableEndpoints: isReady ? [] : [EndpointName("hsm-0")])
+            #expect(eventually { stage.gateways[0].status(of: route)?.isReady == isReady })
+        }
+    }
+
     @Test func aSilentPeersRoutesAreWithdrawnUntilItAnswers() throws {
         let stage = try GatewayStage(nodes: 2)
         let links = try stage.links(to: [stage.gateways[0]])

@@ -1,7 +1,6 @@
 import ClusterModel
 import OperationWire
 import RingLink
-import TokenHostLink
 
 // An HSM can pass its health check while every cryptographic call fails or hangs, or while it is full. This follows the
 // outcomes of real calls for the status. It sends nothing to the HSM, and has no effect on routing.

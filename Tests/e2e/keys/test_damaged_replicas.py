@@ -61,7 +61,8 @@ def await_repair(cluster, hsm, label, value):
 
     wait_for(f"the repair of {label}", is_repaired)
     assert stored(cluster, hsm, label) == [software_encrypt(value)]
-    assert [one["state"] for one in cluster.json("endpoints", "list")] == ["in service"] * 2
+    # An idle HSM remains `failing` for some seconds after injected errors.
+    assert [one["state"] in ("in service", "failing") for one in cluster.json("endpoints", "list")] == [True] * 2
 
 
 def issues_card(session, label, value):

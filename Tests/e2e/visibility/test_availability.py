@@ -51,7 +51,7 @@ def test_hsms_that_are_always_busy_do_not_count_as_working(cluster):
         key = replicated_key(cluster, session, "busy")
         with everywhere(cluster, "C_Encrypt busy"):
             eventually(lambda: (outcome(session.encrypt, key), answers(cluster)), ("DEVICE_MEMORY", ("no", "unknown")))
-            endpoints = cluster.status(1)["endpoints"]
+            endpoints = cluster.status(1)["endpoints"] + cluster.json("endpoints", "list")
             assert {(one["state"], one["inService"]) for one in endpoints} == {("failing", True)}
             assert all("CKR_DEVICE_MEMORY" in one["error"] for one in endpoints)
             assert scrape(cluster, 1)['hsmcluster_endpoint_in_service{endpoint="hsm-a"}'] == 0

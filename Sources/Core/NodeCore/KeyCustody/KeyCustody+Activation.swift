@@ -11,7 +11,7 @@ extension KeyCustody {
         guard isLate || isHopeless(key, work) else { return false }
         let verified = key.verifiedEndpoints
         var parts = ["\(verified.count) of \(key.minimumReplicas) required replicas exist"]
-        parts += missingSites(of: key).map { "no verified replica in site \($0)" }
+        parts += placement(of: key).missingSites.map { "no verified replica in site \($0)" }
         if catalog.awaitsEscrow(key) { parts.append("not wrapped for the recovery key") }
         if let missing = missingImport(key) { parts.append(missing) }
         var isFull = false
@@ -41,7 +41,7 @@ extension KeyCustody {
             let attainable = key.verifiedEndpoints + open
             return open.count < lacking.count
                 && (attainable.count < key.minimumReplicas
-                    || !missingSites(covered: attainable, able: key.verifiedEndpoints + lacking).isEmpty)
+                    || !placement(on: attainable, able: key.verifiedEndpoints + lacking).missingSites.isEmpty)
         }
         let able = origins(of: key)
         return !able.isEmpty && able.allSatisfy { work.failures[$0]?.failure.isFinal == true }
@@ -109,7 +109,7 @@ extension KeyCustody {
             works[key.operation]?.failures[generated.endpoint] = repeated
             return discard(generated, of: key)
         }
-        if verified.count >= key.minimumReplicas && missingSites(of: key).isEmpty
+        if placement(of: key).isSufficient(minimumReplicas: key.minimumReplicas)
             && !catalog.awaitsEscrow(key)
             || settings.planted("early-activation")
         {

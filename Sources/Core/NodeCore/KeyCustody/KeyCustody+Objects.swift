@@ -115,7 +115,8 @@ extension KeyCustody {
             return answer(
                 ticket, .refused(.notEnoughEndpoints(inService: usable, needed: order.minimumReplicas)))
         }
-        let unavailable = application.isSingleReplica == true ? [] : missingSites(covered: usable, able: able)
+        let unavailable =
+            application.isSingleReplica == true ? [] : placement(on: usable, able: able).missingSites
         guard unavailable.isEmpty || !isSettled else {
             return answer(ticket, .refused(.sitesUnavailable(unavailable)))
         }

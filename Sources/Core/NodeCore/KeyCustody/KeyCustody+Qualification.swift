@@ -112,7 +112,7 @@ extension KeyCustody {
     func policyRefusal(_ shape: KeyShape, minimum: Int) -> ClientRefusal? {
         let names = catalog.presentEndpoints.filter { catalog.endpoints[$0]?.withdrawal == nil }
         let usable = names.filter(known.isUsable)
-        let needsTwoSites = minimum < 2 && missingSites(covered: [], able: usable).count > 1
+        let needsTwoSites = minimum < 2 && placement(on: [], able: usable).missingSites.count > 1
         let minimum = needsTwoSites ? 2 : minimum
         // An outage is reported as such, unless the HSMs that remain would suffice without their policies.
         let isSettled = moment.now - since >= settings.leaderPatience && usable.count >= minimum

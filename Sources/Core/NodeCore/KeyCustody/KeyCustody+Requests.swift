@@ -101,7 +101,7 @@ extension KeyCustody {
         let able = catalog.presentEndpoints.filter {
             catalog.profile(of: $0).holdsMasterKeys(request.algorithm)
         }
-        let unavailable = missingSites(covered: usable, able: able)
+        let unavailable = placement(on: usable, able: able).missingSites
         guard unavailable.isEmpty else {
             if isEarly { return false }
             answer(ticket, .refused(.sitesUnavailable(unavailable)))

@@ -5,22 +5,19 @@ import KeyCatalog
 // which further copies can be wrapped. Sites that are declared down, or cannot hold the key, are not waited for.
 
 extension KeyCustody {
-    private static let requiredSites = 2
-
-    /// The sites of `able` that `covered` leaves out, in order; empty when enough sites are covered.
-    func missingSites(covered: [EndpointName], able: [EndpointName]) -> [String] {
-        let all = sites(of: able).subtracting(catalog.topology.downSites)
-        let missing = all.subtracting(sites(of: covered))
-        return all.count - missing.count >= min(Self.requiredSites, all.count) ? [] : missing.sorted()
+    /// The placement of a key that has replicas on `covered` and could have them on `able`.
+    func placement(on covered: [EndpointName], able: [EndpointName]) -> ReplicaPlacement {
+        ReplicaPlacement(
+            replicaSites: covered.map { known.endpointSites[$0] },
+            eligibleSites: sites(of: able).subtracting(catalog.topology.downSites))
     }
 
-    /// The sites that keep a pending key from being activated.
-    func missingSites(of key: ManagedKey) -> [String] {
-        guard !known.endpointSites.isEmpty else { return [] }
+    /// The placement of a pending key's verified replicas.
+    func placement(of key: ManagedKey) -> ReplicaPlacement {
         let verified = key.verifiedEndpoints
-        return missingSites(
-            covered: verified, able: verified + catalog.presentEndpoints.filter { catalog.lacks(key, on: $0) }
-        )
+        guard !known.endpointSites.isEmpty else { return placement(on: verified, able: []) }
+        return placement(
+            on: verified, able: verified + catalog.presentEndpoints.filter { catalog.lacks(key, on: $0) })
     }
 
     /// Whether a new copy on `target` stays wrappable; nil while that depends on a copy in progress.

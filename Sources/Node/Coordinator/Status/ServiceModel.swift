@@ -1,5 +1,6 @@
 import ClusterModel
 import ManagementModel
+import NodeCore
 
 // What works now, reduced to what key use and key creation depend on. Evaluating it without one node, HSM or site gives
 // the effect of the next failure.
@@ -91,17 +92,16 @@ struct ServiceModel {
         }.max { $0.count < $1.count } ?? []
     }
 
-    /// The sites that new keys wait for, as in `KeyCustody.missingSites`.
-    var missingSites: [String] {
-        let missing = sites.subtracting(writable.compactMap { hsms[$0]?.site })
-        return sites.count - missing.count >= min(2, sites.count) ? [] : missing.sorted()
+    /// Where a new key would get replicas.
+    var placement: ReplicaPlacement {
+        ReplicaPlacement(replicaSites: writable.map { hsms[$0]?.site }, eligibleSites: sites)
     }
 
     var keyCreation: AvailabilityAnswer.State {
         guard canCommit, members.values.contains(where: \.servesApplications) else { return .no }
-        let count = missingSites.isEmpty ? writable.count : 0
+        let placement = placement
         let possible = [minimumReplicas.application, minimumReplicas.master].count {
-            $0 == 0 ? hasVault : count >= $0
+            $0 == 0 ? hasVault : placement.isSufficient(minimumReplicas: $0)
         }
         return possible == 2 ? .yes : possible == 1 ? .partly : .no
     }

@@ -4,7 +4,6 @@ import KeyCatalog
 import LogModel
 import ManagementModel
 import NodeCore
-import TokenHostLink
 
 // Answers whether keys can be used and created. A node without a quorum cannot tell whether its peers have failed or
 // it is cut off itself, so what depends on them is unknown.
@@ -122,7 +121,7 @@ extension StatusReport {
                 servesApplications: serves && member.witness != true, links: member.links,
                 hasVault: member.isLocal ? node.settings.hasVault : peers[member.id]?.hasVault != false)
         }
-        for endpoint in status.endpoints where endpoint.state == .inService {
+        for endpoint in status.endpoints where endpoint.state.receivesCalls {
             model.hsms[endpoint.name] = .init(
                 site: endpoint.site, nodes: workingNodes(of: endpoint.name),
                 isWritable: catalog.isWritable(endpoint.name) && !full.contains(endpoint.name))
@@ -234,7 +233,7 @@ extension StatusReport {
                 remedy: names.isEmpty ? "add an endpoint" : "bring back \(names.joined(separator: ", "))",
                 causes: missing.map { .endpoint($0.name) })
         }
-        for site in model.missingSites where model.sites.count > 1 && separated.isEmpty {
+        for site in model.placement.missingSites where model.sites.count > 1 && separated.isEmpty {
             block(
                 "site \(site) has no HSM in service, and new keys need two sites",
                 remedy: "restore it, or run 'hsmcluster sites down \(site)'",

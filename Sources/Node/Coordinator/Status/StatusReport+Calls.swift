@@ -1,7 +1,6 @@
 import ClusterModel
 import ManagementModel
 import NodeCore
-import TokenHostLink
 
 // What the latest calls say about HSMs that pass their health checks.
 
@@ -23,17 +22,6 @@ extension StatusReport {
 
     var fullEndpoints: [EndpointName] { creationFailures.filter { $0.value == .full }.keys.sorted() }
 
-    /// The leader keeps such an HSM in service, so that it still gets calls, but it must not count as working.
-    func markingFailures(of endpoints: [EndpointStatus]) -> [EndpointStatus] {
-        let failing = failingEndpoints
-        return endpoints.map { endpoint in
-            guard endpoint.state == .inService, let error = failing[endpoint.name] else { return endpoint }
-            var endpoint = endpoint
-            (endpoint.state, endpoint.error) = (.failing, "all recent calls have failed (\(error))")
-            return endpoint
-        }
-    }
-
     func addCallConditions(_ endpoints: [EndpointStatus], to list: inout ConditionList) {
         let failing: [(name: EndpointName, text: String)] = endpoints.compactMap { endpoint in
             let routes = (endpoint.observedBy ?? []).filter { $0.callError != nil }
@@ -54,4 +42,9 @@ extension StatusReport {
             remedy: "destroy and purge keys that are no longer needed, or raise the HSM's storage limit",
             affected: full.map(AffectedItem.endpoint))
     }
+}
+
+extension EndpointState {
+    /// The leader keeps a failing HSM in service, because only further calls can show that it has recovered.
+    var receivesCalls: Bool { self == .inService || self == .failing }
 }

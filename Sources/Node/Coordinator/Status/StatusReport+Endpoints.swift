@@ -48,13 +48,13 @@ extension StatusReport {
                 add(
                     .endpointUnavailable, .info, "\(name) is receiving keys",
                     "it enters service when it has them all")
-            } else if endpoint.state != .inService {
+            } else if !endpoint.state.receivesCalls {
                 if ownership == nil { lost.append(endpoint) }
             } else {
                 addRouteConditions(of: endpoint, to: &list)
             }
         }
-        addCallConditions(endpoints.filter { $0.state == .inService }, to: &list)
+        addCallConditions(endpoints.filter(\.state.receivesCalls), to: &list)
         guard !lost.isEmpty else { return }
         // One condition for all, because their consequences follow from losing them together.
         let causes = Dictionary(grouping: lost) { $0.error ?? $0.state.rawValue }.map {

@@ -9,17 +9,13 @@ import NodeCore
 extension StatusReport {
     var sites: [SiteStatus] {
         let (members, catalog) = (node.log.configuration.members.sorted(), node.catalog)
-        let failing = failingEndpoints
         let names = hsmSites(catalog.presentEndpoints).union(members.compactMap { node.site(of: $0) })
         return names.union(catalog.topology.downSites).sorted().map { name in
             let endpoints = catalog.presentEndpoints.filter { node.site(ofEndpoint: $0) == name }
             return SiteStatus(
                 name: name, declaredDown: catalog.topology.downSites.contains(name),
                 nodes: members.filter { node.site(of: $0) == name }, endpoints: endpoints,
-                inService: endpoints.filter {
-                    catalog.endpoints[$0]?.isInService == true && !workingNodes(of: $0).isEmpty
-                        && failing[$0] == nil
-                })
+                inService: endpoints.filter { state(of: $0, record: catalog.endpoints[$0]) == .inService })
         }
     }
 

@@ -56,7 +56,6 @@ struct StatusReport {
         recovery.addConditions(to: &list, naming, at: Clock.wallClockSeconds)
         SealingReport(catalog: node.catalog).addConditions(to: &list, naming)
         addMaintenanceConditions(status.nodes, to: &list)
-        status.endpoints = markingFailures(of: status.endpoints)
         (status.conditions, status.warnings) = (list.grouped, list.warnings)
         status.publicDataObjects = objects.isEmpty ? nil : objects
         return status
@@ -200,11 +199,11 @@ struct StatusReport {
     func endpoint(_ name: EndpointName, record: EndpointRecord?) -> EndpointStatus {
         let observations = observations(of: name)
         let missing = record?.withdrawal == .removed ? 0 : node.catalog.keysLacking(on: name).count
-        let state = state(record, observations, missing: missing)
+        let state = state(of: name, record: record)
         var status = EndpointStatus(
             name: name, state: state,
             inService: record?.isInService == true
-                && (state == .inService || haltReason == nil && node.log.leader != nil),
+                && (state.receivesCalls || haltReason == nil && node.log.leader != nil),
             tokenLabel: record?.tokenLabel ?? node.localEndpoints[name]?.token?.label,
             serialNumber: record?.serialNumber ?? node.localEndpoints[name]?.token?.serialNumber,
             error: error(record, state, observations, missing: missing),
@@ -234,17 +233,18 @@ struct StatusReport {
         return status
     }
 
-    private func state(
-        _ record: EndpointRecord?, _ observations: [Gossip.EndpointObservation], missing: Int
-    ) -> EndpointState {
+    /// The state that every display shows for an endpoint.
+    func state(of name: EndpointName, record: EndpointRecord?) -> EndpointState {
         switch record?.withdrawal {
         case .removed, .trial, .tried: return .removed
         case .drained: return record?.fault == nil ? .drained : .faulty
         case nil: break
         }
         if let damage = record.flatMap({ node.damage(of: $0.name) }) { return damage }
-        let states = observations.map { Self.state($0.health) }
-        if let record, record.isInService, !workingNodes(of: record.name).isEmpty { return .inService }
+        if record?.isInService == true, !workingNodes(of: name).isEmpty {
+            return failingEndpoints[name] == nil ? .inService : .failing
+        }
+        let states = observations(of: name).map { Self.state($0.health) }
         if let serving = record.map({ node.nodes(serving: $0.name) }), !serving.isEmpty,
             !serving.contains(where: isRunning)
         {
@@ -253,7 +253,7 @@ struct StatusReport {
         if let record, node.catalog.undeclaredTwin(of: record.name) != nil { return .outOfService }
         if record?.rejectedBy != nil || states.contains(.credentialError) { return .credentialError }
         if states.contains(.inService), record?.transportKey != nil, record?.wasInService == false,
-            missing > 0
+            !node.catalog.keysLacking(on: name).isEmpty
         {
             return .receivingKeys
         }
@@ -267,6 +267,7 @@ struct StatusReport {
     ) -> String? {
         guard let record else { return observations.compactMap(\.lastError).first }
         let name = record.name
+        if state == .failing { return failingEndpoints[name].map { "all recent calls have failed (\($0))" } }
         if record.withdrawal == .removed {
             guard configuration.endpoints.contains(where: { $0.name == name }) else {
                 return "removed by an operator"

@@ -64,7 +64,7 @@ import Testing
     @Test func newKeysNeedTwoSitesUnlessOneIsDeclaredDown() {
         var model = attached(sites: ["north", "north", "south"])
         model.hsms[names[2]] = nil
-        #expect(model.keyCreation == .no && model.missingSites == ["south"])
+        #expect(model.keyCreation == .no && model.placement.missingSites == ["south"])
         model.sites.remove("south")
         #expect(model.keyCreation == .yes)
     }

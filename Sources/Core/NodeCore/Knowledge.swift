@@ -25,10 +25,7 @@ struct Knowledge: Sendable {
     func token(at name: EndpointName) -> TokenDescription? { localEndpoints[name]?.token }
 
     /// True when this node can use the endpoint now.
-    func isReady(_ name: EndpointName) -> Bool {
-        guard let token = token(at: name), catalog.endpoints[name]?.takesPart != false else { return false }
-        return token.isLoggedIn && !isAnotherToken(name) && ownerOfToken(at: name) == nil
-    }
+    func isReady(_ name: EndpointName) -> Bool { routeStatus(name).offeredToken != nil }
 
     /// True when an operator took the endpoint out of the cluster; this node's file may still name it.
     func isRemoved(_ name: EndpointName) -> Bool { catalog.endpoints[name]?.withdrawal == .removed }

@@ -312,41 +312,6 @@ struct OwnEndpoints: Sendable {
     mutating func news(of known: Knowledge, at now: Instant) -> [EndpointReading]? {
         guard now >= tellingDue else { return nil }
         tellingDue = now + .seconds(1)
-        return known.endpointNames.map { reading($0, known) }
-    }
-
-    private func reading(_ name: EndpointName, _ known: Knowledge) -> EndpointReading {
-        let endpoint = known.localEndpoints[name] ?? LocalEndpoint(life: 0, definition: nil)
-        var health = EndpointHealth.starting
-        var error: String?
-        switch endpoint.state {
-        case .starting: health = .starting
-        case .failed(let failure):
-            switch failure.kind {
-            case .credentialRejected, .pinUnavailable: health = .credentialError
-            case .tokenNotFound: health = .tokenMissing
-            case .moduleUnavailable: health = .moduleUnavailable
-            default: health = .unreachable
-            }
-            error = failure.detail
-        case .serving(let token, let pin):
-            if known.isAnotherToken(name) {
-                health = .unreachable
-                error = "\(EndpointFailure.anotherToken): serial number \(token.serialNumber)"
-            } else if let owner = known.ownerOfToken(at: name) {
-                health = .unreachable
-                error = "its token already belongs to endpoint \(owner)"
-            } else if token.isLoggedIn {
-                health = .ready
-            } else if pin == .rejected || endpoint.loginFailure?.kind == .credentialRejected {
-                health = .credentialError
-                error = endpoint.loginFailure?.detail ?? "the token rejected this PIN before"
-            } else {
-                health = .notLoggedIn
-                error = endpoint.loginFailure?.detail
-            }
-        }
-        return EndpointReading(
-            endpoint: name, health: health, latencyMicroseconds: 0, queueDepth: 0, lastError: error)
+        return known.endpointNames.map { known.routeStatus($0).reading(of: $0) }
     }
 }

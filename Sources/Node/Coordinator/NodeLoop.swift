@@ -65,6 +65,7 @@ final class NodeLoop: @unchecked Sendable {
     private var isObsolete = false
     /// What the gateway was last told.
     private var toldCondition: NodeCondition?
+    private var publishedUnusable: [EndpointName] = []
 
     /// The last tick, in nanoseconds of the monotonic clock; `Int64.max` once halted. Read from other threads.
     private let lastTick = Atomic<Int64>(.max)
@@ -251,7 +252,16 @@ final class NodeLoop: @unchecked Sendable {
 
     func forgetWithdrawals(after index: LogIndex) { node.forgetWithdrawals(after: index) }
 
+    private func publishRoutes() {
+        // A halted node would not notice a recovery, so the health pages decide alone.
+        let unusable: [EndpointName] = haltReason == nil ? node.unusableEndpoints : []
+        guard unusable != publishedUnusable, let outside else { return }
+        publishedUnusable = unusable
+        outside.gateway.update(unusableEndpoints: unusable)
+    }
+
     private func publishCondition() {
+        publishRoutes()
         var condition = NodeCondition(lineage: outside?.publisher.lineage, isHealthy: health == .healthy)
         // The publisher follows a new lineage a moment later.
         if condition.lineage == node.withdrawals.lineage { condition.policy = serviceGuard.policy }
@@ -444,6 +454,7 @@ final class NodeLoop: @unchecked Sendable {
     func take(_ state: TokenHostState, of endpoint: ServedEndpoint) {
         guard node.servedEndpoints.contains(endpoint) else { return }
         take(.tokenHost(endpoint.name, state))
+        publishRoutes()
     }
 
     private func log(_ notice: Notice) {

@@ -23,7 +23,7 @@ extension Knowledge {
 
     /// The token at the end of the shortest working route.
     func reachableToken(at name: EndpointName) -> TokenDescription? {
-        if isReady(name) { return token(at: name) }
+        if let token = routeStatus(name).offeredToken { return token }
         let record = catalog.endpoints[name]
         guard record?.takesPart != false else { return nil }
         return peerRoutes[name]?.lazy.compactMap(\.token).first { token in

@@ -173,12 +173,9 @@ final class ClusterMonitor: Sendable {
             .compactMapValues(\.report.observation)
     }
 
-    var outcomes: CallOutcomes {
-        let hosts = state.withLock { $0.hosts }.filter { .now - $0.value.heardAt < Self.lifetime }
-        return CallOutcomes(
-            failing: hosts.compactMapValues(\.calls.failure),
-            succeeding: hosts.filter(\.value.calls.hasSucceeded).map(\.key),
-            creationFailures: hosts.compactMapValues(\.calls.creationFailure))
+    /// What the token hosts that still report conclude from their latest calls.
+    var assessments: [EndpointName: CallAssessment] {
+        state.withLock { $0.hosts }.filter { .now - $0.value.heardAt < Self.lifetime }.mapValues(\.calls)
     }
 
     var load: LoadReport {

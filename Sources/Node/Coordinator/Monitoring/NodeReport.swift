@@ -1,5 +1,6 @@
 import ClusterModel
 import ManagementModel
+import NodeCore
 import TokenHostLink
 
 // What each node sends to its peers every second. It is only displayed, never stored, and decides nothing. Older nodes
@@ -40,9 +41,15 @@ struct NodeObservation: Sendable, Codable {
 
 /// What the latest calls on a node's token hosts have shown. An idle endpoint is in no list.
 struct CallOutcomes: Sendable, Codable {
-    var failing: [EndpointName: String] = [:]
-    var succeeding: [EndpointName] = []
-    var creationFailures: [EndpointName: CreationFailure] = [:]
+    let failing: [EndpointName: String]
+    let succeeding: [EndpointName]
+    let creationFailures: [EndpointName: CreationFailure]
+
+    init(_ routes: [EndpointName: RouteStatus]) {
+        failing = routes.compactMapValues(\.calls.failure)
+        succeeding = routes.filter(\.value.calls.hasSucceeded).map(\.key)
+        creationFailures = routes.compactMapValues(\.calls.creationFailure)
+    }
 }
 
 struct NodeApplications: Hashable, Sendable, Codable {

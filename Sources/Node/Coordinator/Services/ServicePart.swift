@@ -44,7 +44,7 @@ extension ServicePart {
             configuration: configuration, node: node, health: health, haltReason: haltReason,
             expiries: expiries(in: node.catalog), unreachableEtcdEndpoints: loop.etcd.unreachableEndpoints,
             outage: loop.serviceGuard.outage, peers: haltReason == nil ? loop.monitor.peerObservations : [:],
-            outcomes: loop.monitor.outcomes)
+            outcomes: CallOutcomes(node.routeStatuses(calls: loop.monitor.assessments)))
     }
 
     /// Waits until this node has applied everything that was committed before the call. If its catalog is stalled, the

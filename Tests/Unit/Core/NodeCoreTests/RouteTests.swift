@@ -139,6 +139,30 @@ extension TestCluster {
             ])
     }
 
+    @Test func gossipOffersAndTheGatewayFollowOneStatus() throws {
+        let cluster = try TestCluster.placed([[1], [1], [2]])
+        let token = try #require(cluster.member(1).localEndpoints[names[0]]?.token)
+        var swapped = token
+        swapped.serialNumber = "other"
+        let cases: [(state: TokenHostState, isReady: Bool, isUnusable: Bool)] = [
+            (.serving(swapped, pin: .accepted), false, true),
+            (.failed(EndpointFailure(.tokenNotFound, detail: "removed")), false, true),
+            (.failed(EndpointFailure(.tokenHostLost, detail: "no connection")), false, false),
+            (.serving(token, pin: .accepted), true, false),
+        ]
+        for (state, isReady, isUnusable) in cases {
+            cluster.post(.tokenHost(names[0], state), to: NodeID(1))
+            cluster.run(milliseconds: 1_500)
+            let (node, peer) = (try cluster.member(1), try cluster.member(2))
+            let status = try #require(node.routeStatuses(calls: [:])[names[0]])
+            let gossiped = node.gossip.observations.first { $0.endpoint == names[0] }
+            #expect(gossiped?.health == status.health)
+            #expect((status.health == .ready) == isReady)
+            #expect(peer.isReachable(names[0]) == isReady)
+            #expect(node.unusableEndpoints.contains(names[0]) == isUnusable)
+        }
+    }
+
     @Test func aStartingNodeWithoutHSMsKnowsMechanismsAndTopologyFromItsCatalog() throws {
         let cluster = try TestCluster.placed([[1], [1], [2]], sites: [1: "east", 2: "west"])
         var token = try #require(cluster.member(1).localEndpoints[names[0]]?.token)

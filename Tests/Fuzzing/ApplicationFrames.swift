@@ -1,3 +1,4 @@
+import ClusterModel
 import OperationWire
 
 // What comes to a node's port for applications, inside TLS, from whoever has a certificate; and to an
@@ -43,13 +44,19 @@ enum ApplicationFramesTarget: FuzzTarget {
         var parser = ApplicationFrameParser(limit: limit)
         var outcome = Outcome()
         for piece in pieces where outcome.fault == nil {
-            parser.append(Array(piece))
+            var bytes = Array(piece)
+            parser.append(moving: &bytes)
             do {
                 while let frame = try parser.next() { outcome.frames.append(frame) }
             } catch { outcome.fault = error }
         }
         outcome.buffered = outcome.fault == nil ? parser.bufferedBytes : 0
         return outcome
+    }
+
+    private static var key: SecretValue {
+        var bytes: [UInt8] = Array(1...48)
+        return SecretValue(moving: &bytes)
     }
 
     private static let frames: [(String, ApplicationFrame)] = [
@@ -75,7 +82,10 @@ enum ApplicationFramesTarget: FuzzTarget {
         ("ping", .ping),
         ("retain", .retain(endpoint: "hsm-a@2")), ("goodbye", .goodbye(isFinal: true)),
         ("rejected", .rejected(reason: "full")),
-        ("attach", .attach(node: 2, secret: Array(1...16), endpoint: "hsm-a")),
+        ("request-channel", .requestChannel(endpoint: "hsm-a")),
+        ("channel-key", .channelKey(endpoint: "hsm-a", key: key)),
+        ("no-channel-key", .channelKey(endpoint: "hsm-a", key: nil)),
+        ("query-lost-call", .queryLostCall(number: 7, endpoint: "hsm-a")),
     ]
 
     static func seeds() throws -> [Seed] {

@@ -34,6 +34,15 @@ static inline void COpenSSL_set_write_modes(SSL_CTX *context) {
                                   SSL_MODE_RELEASE_BUFFERS);
 }
 
+// Demands an ephemeral key exchange and forbids early data, whatever openssl.cnf says. A channel is busy, so it keeps
+// its buffers between records, and OpenSSL must erase the plaintext in them.
+static inline void COpenSSL_set_channel_options(SSL_CTX *context) {
+    SSL_CTX_clear_options(context, SSL_OP_ALLOW_NO_DHE_KEX);
+    SSL_CTX_set_max_early_data(context, 0);
+    SSL_CTX_set_recv_max_early_data(context, 0);
+    SSL_CTX_set_options(context, SSL_OP_CLEANSE_PLAINTEXT);
+}
+
 // Demands and checks a certificate from the other side.
 static inline void COpenSSL_require_peer_certificate(SSL_CTX *context, int depth) {
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);

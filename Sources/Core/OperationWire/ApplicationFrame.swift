@@ -1,3 +1,5 @@
+import ClusterModel
+
 // What an application and a node say to each other where the machine of the application has no token hosts: the
 // same requests and replies as in the rings, each with the endpoint that they are for, and what otherwise lies in
 // files and pages of shared memory (the directory, and how the token hosts are). All of it travels as frames
@@ -10,8 +12,12 @@ package enum ApplicationLinkLimits {
     /// A node whose status has an entry with this name understands `identify`, `synchronize`, `ping`, `retain` and
     /// `goodbye`. Older nodes reject any other version number, and older providers ignore unknown entries.
     package static let extensions = "@extensions"
-    /// A node that accepts direct channels reports at least this as that entry's `outstanding`.
-    package static let channelLevel: UInt32 = 1
+    /// That entry's `outstanding`. Above 0, providers of 0.4.0 would open a kind of channel that no longer exists.
+    package static let channelLevel: UInt32 = 0
+    /// A node whose status has an entry with this name understands `requestChannel` and `queryLostCall`.
+    package static let channels: String = "@channels"
+    /// The most bytes of a direct channel's encoded key.
+    static let channelKeyBytes: Int = 64
     /// The length of the random value that identifies an application across its connections.
     package static let secretBytes = 16
     /// The most bytes of a frame after its length: the largest message and what goes with it.
@@ -87,9 +93,11 @@ package enum ApplicationFrame: Hashable, Sendable {
     case retain(endpoint: String)
     /// From the application: it disconnects. If that is final, retained objects are released as well.
     case goodbye(isFinal: Bool)
-    /// From the application, as the first record of a direct channel: pass this connection to a token host, for the
-    /// client with this secret. The token host responds with an empty status, which is also its heartbeat.
-    case attach(node: UInt64, secret: [UInt8], endpoint: String)
+    /// From the application: issue a key for a direct channel to this token host. The response is `channelKey`.
+    case requestChannel(endpoint: String)
+    /// From the application: its channel ended during this call. The response is a `reply` with
+    /// `OperationReply.crashNotice` if the token host has blamed the call for a crash, and otherwise `failed`.
+    case queryLostCall(number: UInt64, endpoint: String)
 
     /// From the node, instead of `welcome`: why the connection is rejected.
     case rejected(reason: String)
@@ -103,13 +111,18 @@ package enum ApplicationFrame: Hashable, Sendable {
     case status([ApplicationHostStatus])
     /// From the node: a piece of its directory (`Directory`), in order. A piece at offset 0 begins anew.
     case directory(total: UInt32, offset: UInt32, piece: [UInt8])
+    /// From the node: the pre-shared key for one direct channel; nil if the token host accepts none now.
+    case channelKey(endpoint: String, key: SecretValue?)
 
     /// What a frame is, by its number on the wire.
     fileprivate enum Kind: UInt8 {
         case hello = 1
-        case call, cancel, failovers, identify, synchronize, ping, retain, goodbye, attach
+        case call, cancel, failovers, identify, synchronize, ping, retain, goodbye
+        // Providers of 0.4.0 use 10 for their channels.
+        case requestChannel = 11
+        case queryLostCall
         case welcome = 65
-        case reply, failed, status, directory, rejected
+        case reply, failed, status, directory, rejected, channelKey
     }
 
     private var kind: Kind {
@@ -123,7 +136,9 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .ping: .ping
         case .retain: .retain
         case .goodbye: .goodbye
-        case .attach: .attach
+        case .requestChannel: .requestChannel
+        case .queryLostCall: .queryLostCall
+        case .channelKey: .channelKey
         case .rejected: .rejected
         case .welcome: .welcome
         case .reply: .reply
@@ -152,12 +167,17 @@ package enum ApplicationFrame: Hashable, Sendable {
             writer.write(request)
         case .cancel(let number), .synchronize(let number): writer.write(number)
         case .identify(let secret): try writer.writeSecret(secret)
-        case .attach(let node, let secret, let endpoint):
-            writer.write(node)
-            try writer.writeSecret(secret)
+        case .queryLostCall(let number, let endpoint):
+            writer.write(number)
             try writer.writeName(endpoint)
+        case .channelKey(let endpoint, let key):
+            var bytes = key?.bytes() ?? []
+            defer { bytes.wipe() }
+            guard bytes.count <= ApplicationLinkLimits.channelKeyBytes else { throw .tooLarge }
+            try writer.writeName(endpoint)
+            writer.write(bytes)
         case .ping: break
-        case .retain(let text), .rejected(let text): try writer.writeName(text)
+        case .retain(let text), .rejected(let text), .requestChannel(let text): try writer.writeName(text)
         case .goodbye(let isFinal): writer.write(isFinal)
         case .failovers(let endpoint, let count):
             try writer.writeName(endpoint)
@@ -190,22 +210,6 @@ package enum ApplicationFrame: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Encodes a reply without allocating memory, for a signal handler. Returns its length; nil if it does not fit.
-    package static func encode(
-        reply: UnsafeRawBufferPointer, number: UInt64, into frame: UnsafeMutableRawBufferPointer
-    )
-        -> Int?
-    {
-        let count = 17 + reply.count
-        guard count <= frame.count else { return nil }
-        frame.storeBytes(of: UInt32(count - 4).littleEndian, as: UInt32.self)
-        frame[4] = Kind.reply.rawValue
-        frame.storeBytes(of: number.littleEndian, toByteOffset: 5, as: UInt64.self)
-        frame.storeBytes(of: UInt32(reply.count).littleEndian, toByteOffset: 13, as: UInt32.self)
-        UnsafeMutableRawBufferPointer(rebasing: frame[17...]).copyMemory(from: reply)
-        return count
-    }
-
     /// Reads a frame's kind and body, without its length.
     package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
         guard bytes.count <= ApplicationLinkLimits.frameBytes else { throw .tooLarge }
@@ -222,9 +226,12 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .cancel: self = .cancel(number: try reader.uint64())
         case .failovers: self = .failovers(endpoint: try reader.name(), count: try reader.uint64())
         case .identify: self = .identify(secret: try reader.secret())
-        case .attach:
-            self = .attach(
-                node: try reader.uint64(), secret: try reader.secret(), endpoint: try reader.name())
+        case .requestChannel: self = .requestChannel(endpoint: try reader.name())
+        case .queryLostCall: self = .queryLostCall(number: try reader.uint64(), endpoint: try reader.name())
+        case .channelKey:
+            let endpoint = try reader.name()
+            var bytes = try reader.bytes(limit: ApplicationLinkLimits.channelKeyBytes)
+            self = .channelKey(endpoint: endpoint, key: bytes.isEmpty ? nil : SecretValue(moving: &bytes))
         case .synchronize: self = .synchronize(number: try reader.uint64())
         case .ping: self = .ping
         case .retain: self = .retain(endpoint: try reader.name())
@@ -319,14 +326,19 @@ package struct ApplicationFrameParser: Sendable {
     /// Bytes that were taken in and are no whole frame yet.
     package var bufferedBytes: Int { bytes.count - start }
 
-    /// Takes bytes in.
-    package mutating func append(_ piece: [UInt8]) {
+    /// Takes bytes in, and leaves no copy of them in `piece`.
+    package mutating func append(moving piece: inout [UInt8]) {
+        wipeParsedFrames()
+        bytes.appendSecret(moving: &piece)
+    }
+
+    /// Erases the frames that have been returned, unless the beginning of another one follows them.
+    package mutating func wipeParsedFrames() {
         if start > 0, start == bytes.count {
             bytes.wipe()
             bytes.removeAll(keepingCapacity: bytes.capacity <= Self.keptBytes)
             start = 0
         }
-        bytes.append(contentsOf: piece)
     }
 
     /// The next frame; nil when more bytes are needed.

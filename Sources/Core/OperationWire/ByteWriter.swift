@@ -65,6 +65,14 @@ extension [UInt8] {
     /// Appends without leaving a copy of the earlier bytes in freed memory.
     package mutating func appendSecret(_ bytes: [UInt8]) { appendSecret(bytes[...]) }
 
+    /// Appends the bytes and leaves their array empty. Where that saves a copy, it takes their storage.
+    package mutating func appendSecret(moving bytes: inout [UInt8]) {
+        if isEmpty, capacity <= bytes.capacity { return swap(&self, &bytes) }
+        appendSecret(bytes)
+        bytes.wipe()
+        bytes = []
+    }
+
     package mutating func appendSecret(_ bytes: ArraySlice<UInt8>) {
         if count + bytes.count > capacity {
             var larger: [UInt8] = []

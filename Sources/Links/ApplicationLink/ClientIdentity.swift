@@ -11,6 +11,7 @@ final class ClientIdentity: Sendable {
     let name: CertificateName
     private let files: TransportIdentity
     private let context: Mutex<TLSContext>
+    private let sharedChannelContext: Mutex<ChannelContext?> = Mutex(nil)
 
     /// - Throws: what is wrong with a file.
     init(_ files: TransportIdentity) throws(TransportSetupError) {
@@ -20,8 +21,13 @@ final class ClientIdentity: Sendable {
         self.context = Mutex(context)
     }
 
-    /// The result of the last `latestContext`.
-    var lastContext: TLSContext { context.withLock { $0 } }
+    /// Created at first use, because most short-lived applications open no channel.
+    func channelContext() throws(LinkFailure) -> ChannelContext {
+        if let context = sharedChannelContext.withLock({ $0 }) { return context }
+        let context = try ChannelContext(role: .client)
+        sharedChannelContext.withLock { $0 = context }
+        return context
+    }
 
     /// What the files say now; what they said last where that cannot be used. They may be half written, and an
     /// application may have given up the right to read them.

@@ -11,7 +11,7 @@ import TransportSecurity
 // and the reading thread reads the phase, which only it changes.
 final class LinkChannel: @unchecked Sendable {
     enum Phase {
-        case connecting, handshaking, attaching, open
+        case connecting, handshaking, open
     }
 
     let endpoint: String
@@ -30,7 +30,7 @@ final class LinkChannel: @unchecked Sendable {
     }
 
     /// Continues the setup. Call when the socket is ready.
-    func advance(attaching attachment: ApplicationFrame, _ dialer: NodeDialer) throws(LinkFailure) {
+    func advance() throws(LinkFailure) {
         if phase == .connecting {
             let problem = SystemCalls.pendingError(of: stream.descriptor)
             guard problem == 0 else { throw .connectFailed(errno: problem) }
@@ -38,15 +38,8 @@ final class LinkChannel: @unchecked Sendable {
             return try stream.begin()
         }
         if try !stream.receive() { try stream.flush() }
-        if phase == .handshaking, stream.isSecure {
-            try dialer.authenticate(stream)
-            guard let bytes = try? attachment.encode() else { throw .helloMalformed }
-            phase = .attaching
-            // Nothing else may follow until the token host has responded, or the node would consume it.
-            try stream.send(bytes)
-        } else if phase == .attaching, case .status? = try? stream.next() {
-            phase = .open
-        }
+        // The handshake alone is not enough: the token host may have given up while the application was pausing.
+        if case .status? = try? stream.next() { phase = .open }
     }
 }
 
@@ -62,14 +55,14 @@ struct ChannelDemand {
     private var calledAt: Int64 = 0
     private var pause: Int64 = 0
     private var retryAt: Int64 = 0
-
-    var hasFailed: Bool { pause > 0 }
+    /// A key has been requested, and the node has not responded yet.
+    var awaitsKey: Bool = false
 
     /// Counts a call without a channel; true if one should be opened.
     mutating func countCall(at now: Int64) -> Bool {
         count = now - calledAt > Self.gapNanoseconds ? 1 : count + 1
         calledAt = now
-        guard count >= Self.calls, now >= retryAt else { return false }
+        guard count >= Self.calls, now >= retryAt, !awaitsKey else { return false }
         count = 0
         return true
     }

@@ -71,11 +71,12 @@ package enum NodeLinkLimits {
 }
 
 /// One request on one link.
-final class LinkCall: Sendable {
+// Sendable: the two variables are used only under the link's lock, and the rest is immutable or synchronized.
+final class LinkCall: @unchecked Sendable {
     let number: UInt64
-    let sentAt: Int64
-    /// Nil if it was sent to the gateway. Closing a channel ends its calls, so no open call has a reused address.
-    private let channel: ObjectIdentifier?
+    private(set) var sentAt: Int64
+    /// Nil if the gateway owes the response. Closing a channel moves its calls, so no open call has a reused address.
+    private var channel: ObjectIdentifier?
     /// When a call on a channel is given up. The gateway does that for its own calls.
     let expiry: Int64
     private let ended = Atomic<Bool>(false)
@@ -89,6 +90,9 @@ final class LinkCall: Sendable {
     }
 
     func isOn(_ other: LinkChannel?) -> Bool { channel == other.map { ObjectIdentifier($0) } }
+
+    /// The time starts again, so that the wait on the channel does not count as the gateway's silence.
+    func moveToGateway(at now: Int64) { (channel, sentAt) = (nil, now) }
 
     var isOver: Bool { ended.load(ordering: .acquiring) }
 

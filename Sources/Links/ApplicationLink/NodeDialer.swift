@@ -36,13 +36,10 @@ enum NodeDialer: Sendable {
     }
 
     /// Starts to connect a direct channel.
-    /// - Parameter reloadsIdentity: Reads the certificate again, which may have expired since the link was connected.
-    func channel(to address: SocketAddress, reloadsIdentity: Bool) throws(LinkFailure) -> SecureStream {
+    func channel(to address: SocketAddress, key: PreSharedKey) throws(LinkFailure) -> SecureStream {
         guard case .remote(_, let identity) = self else { throw .certificateMissing }
-        return try SecureStream(
-            socket: Self.connect(to: address),
-            context: reloadsIdentity ? identity.latestContext() : identity.lastContext,
-            role: .client, protocolName: TLSPolicy.channelProtocol)
+        let engine = try TLSEngine(context: identity.channelContext(), key: key)
+        return SecureStream(socket: try Self.connect(to: address), engine: engine)
     }
 
     private static func connect(to address: SocketAddress) throws(LinkFailure) -> Int32 {

@@ -1,3 +1,4 @@
+import ClusterModel
 import Glibc
 import OperationWire
 import RingLink
@@ -16,8 +17,10 @@ extension NodeLink {
     func channel(to endpoint: String, _ state: inout State, _ now: Int64) -> LinkChannel? {
         guard state.offersChannels else { return nil }
         guard let channel = state.channels.first(where: { $0.endpoint == endpoint }) else {
-            if state.demands[endpoint, default: ChannelDemand()].countCall(at: now) {
-                dial(endpoint, &state, now)
+            if state.demands[endpoint, default: ChannelDemand()].countCall(at: now),
+                state.channels.count < Self.mostChannels, queue(.requestChannel(endpoint: endpoint), &state)
+            {
+                state.demands[endpoint]?.awaitsKey = true
             }
             return nil
         }
@@ -34,10 +37,15 @@ extension NodeLink {
         return channel
     }
 
-    private func dial(_ endpoint: String, _ state: inout State, _ now: Int64) {
-        guard state.channels.count < Self.mostChannels, let address = state.address else { return }
-        let hasFailed = state.demands[endpoint]?.hasFailed == true
-        guard let stream = try? dialer.channel(to: address, reloadsIdentity: hasFailed) else {
+    /// Takes the node's response to `requestChannel`.
+    func dialChannel(to endpoint: String, key: SecretValue?, _ state: inout State) throws(WireError) {
+        guard state.demands[endpoint]?.awaitsKey == true else { throw .wrongFormat }
+        state.demands[endpoint]?.awaitsKey = false
+        let now = RingClock.now()
+        guard state.channels.count < Self.mostChannels, let address = state.address,
+            let key = key.flatMap({ PreSharedKey(encoded: $0) }),
+            let stream = try? dialer.channel(to: address, key: key)
+        else {
             state.demands[endpoint]?.noteFailure(dialedAt: now, at: now)
             return
         }
@@ -46,13 +54,10 @@ extension NodeLink {
 
     /// Takes what the reading thread has found on a channel's socket.
     func receive(_ input: inout SocketInput, on channel: LinkChannel, _ state: inout State) {
-        guard state.channels.contains(where: { $0 === channel }), let node = state.node else { return }
+        guard state.channels.contains(where: { $0 === channel }) else { return }
         let now = RingClock.now()
         do throws(LinkFailure) {
-            guard channel.phase == .open else {
-                return try channel.advance(
-                    attaching: .attach(node: node, secret: secret, endpoint: channel.endpoint), dialer)
-            }
+            guard channel.phase == .open else { return try channel.advance() }
             guard try input.deliver(to: channel.stream) else { return }
             (channel.heardAt, channel.silentSince) = (now, nil)
             do throws(WireError) {
@@ -77,7 +82,7 @@ extension NodeLink {
                     fail(channel, &state, now)
                 }
             } else if isIdle(channel, state, now) {
-                close(channel, &state)
+                close(channel, &state, now)
             } else {
                 checkSilence(of: channel, &state, now)
             }
@@ -118,12 +123,21 @@ extension NodeLink {
 
     private func fail(_ channel: LinkChannel, _ state: inout State, _ now: Int64) {
         state.demands[channel.endpoint]?.noteFailure(dialedAt: channel.dialedAt, at: now)
-        close(channel, &state)
+        close(channel, &state, now)
     }
 
-    func close(_ channel: LinkChannel, _ state: inout State) {
+    /// A call that has crashed its token host must not be repeated freely, and only the gateway can still tell whether
+    /// it has. The calls of the channel therefore stay open until the gateway responds or the link fails.
+    private func close(_ channel: LinkChannel, _ state: inout State, _ now: Int64) {
         channel.stream.shutDown()
         state.channels.removeAll { $0 === channel }
-        for call in state.calls where call.isOn(channel) { end(call.number, .lost, from: channel, &state) }
+        let lost = state.calls.filter { $0.isOn(channel) }
+        state.calls = state.calls.filter { !$0.isOn(channel) } + lost
+        for call in lost {
+            call.moveToGateway(at: now)
+            // The limit on calls bounds these frames, so a backlog need not drop them.
+            let query = ApplicationFrame.queryLostCall(number: call.number, endpoint: channel.endpoint)
+            if !queue(query, backlogBytes: .max, &state) { end(call.number, .lost, &state) }
+        }
     }
 }

@@ -139,7 +139,7 @@ extension NodeLink {
             }
             update { state in
                 if let failure {
-                    // The reader ends a channel, after it has read the last reply of a token host that has crashed.
+                    // The reader ends a channel, after it has read the replies that have already arrived.
                     if let channel {
                         channel.stream.shutDown()
                     } else {

@@ -245,10 +245,9 @@ final class NodeLink: Sendable {
     private func open(_ stream: SecureStream, _ state: inout State) {
         state.phase = .up(stream)
         state.lastFailure = nil
-        let level = state.hosts.first { $0.status.endpoint == ApplicationLinkLimits.extensions }?.status
-            .outstanding
-        state.hasExtensions = level != nil
-        state.offersChannels = !dialer.isLocal && level ?? 0 >= ApplicationLinkLimits.channelLevel
+        state.hasExtensions = state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.extensions }
+        state.offersChannels =
+            !dialer.isLocal && state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.channels }
         upFlag.store(true, ordering: .relaxed)
         if state.hasExtensions { queue(.identify(secret: secret), &state) }
     }
@@ -269,6 +268,7 @@ final class NodeLink: Sendable {
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
             try take(directory: piece, offset: Int(offset), total: Int(total), &state)
+        case .channelKey(let endpoint, let key): try dialChannel(to: endpoint, key: key, &state)
         default: throw .wrongFormat
         }
     }
@@ -327,7 +327,8 @@ final class NodeLink: Sendable {
             }
         }
         if !state.isDoomed { state.phase = .down(since: now) }
-        for channel in state.channels { close(channel, &state) }
+        for channel in state.channels { channel.stream.shutDown() }
+        state.channels = []
         for call in state.calls { call.end(.lost) }
         state.demands = [:]
         state.pingedAt = nil
@@ -372,9 +373,8 @@ final class NodeLink: Sendable {
             var frame = makeFrame(number)
             guard var bytes = try? frame.encode() else { return .failure(.tooLarge) }
             frame.wipe()
-            defer { bytes.wipe() }
             if state.calls.isEmpty { state.wasIdle = now - state.heardAt > NodeLinkLimits.idleNanoseconds }
-            stream.queue(bytes)
+            stream.queue(moving: &bytes)
             hasOutput.store(true, ordering: .relaxed)
             let call = LinkCall(
                 number: number, sentAt: now, on: channel,
@@ -397,16 +397,19 @@ final class NodeLink: Sendable {
 
     /// Says something that has no answer, if the link is up.
     func tell(_ frame: ApplicationFrame) {
-        state.withLock { queue(frame, &$0) }
+        state.withLock { _ = queue(frame, &$0) }
         flush()
     }
 
-    func queue(_ frame: ApplicationFrame, _ state: inout State) {
-        guard let stream = state.stream, stream.unsentBytes <= NodeLinkLimits.unsentBytes,
-            let bytes = try? frame.encode()
-        else { return }
+    /// False if the frame is dropped, because the link is down or has more than `backlogBytes` to send.
+    @discardableResult func queue(
+        _ frame: ApplicationFrame, backlogBytes: Int = NodeLinkLimits.unsentBytes, _ state: inout State
+    ) -> Bool {
+        guard let stream = state.stream, stream.unsentBytes <= backlogBytes, let bytes = try? frame.encode()
+        else { return false }
         stream.queue(bytes)
         hasOutput.store(true, ordering: .relaxed)
+        return true
     }
 
     /// Closes the link, until a step connects it again.

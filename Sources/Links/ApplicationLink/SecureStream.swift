@@ -10,6 +10,7 @@ import TransportSecurity
 /// One end of a link. Used by one thread at a time; its owner closes it.
 package final class SecureStream {
     private let socket: Int32
+    private var ownsSocket: Bool = true
     /// Nil on a Unix socket, which the kernel protects and authenticates.
     private let engine: TLSEngine?
     private var parser = ApplicationFrameParser()
@@ -31,16 +32,22 @@ package final class SecureStream {
     private static let keptBytes = 4 << 10
 
     /// TLS on a connected socket, which belongs to the stream from now on, also when this throws.
-    package init(socket: Int32, context: TLSContext, role: TLSEngine.Role, protocolName: String? = nil)
-        throws(LinkFailure)
-    {
+    package init(socket: Int32, context: TLSContext, role: TLSEngine.Role) throws(LinkFailure) {
         self.socket = socket
         do throws(LinkFailure) {
-            engine = try TLSEngine(context: context, role: role, protocolName: protocolName)
+            engine = try TLSEngine(context: context, role: role)
         } catch {
             Glibc.close(socket)
             throw error
         }
+    }
+
+    /// TLS with an engine that has not begun.
+    /// - Parameter ownsSocket: If false, closing the stream neither writes to the socket nor closes it.
+    package init(socket: Int32, engine: TLSEngine, ownsSocket: Bool = true) {
+        self.socket = socket
+        self.engine = engine
+        self.ownsSocket = ownsSocket
     }
 
     /// Frames without TLS on a connected Unix socket, which belongs to the stream from now on.
@@ -58,11 +65,13 @@ package final class SecureStream {
     /// Bytes that wait until the socket takes them.
     package var unsentBytes: Int { queued.count + unsent.count + (engine?.pendingCiphertextBytes ?? 0) }
     /// Like `unsentBytes > 0` for an established connection, without asking OpenSSL.
-    var hasOutput: Bool { !queued.isEmpty || !unsent.isEmpty || hasCiphertext }
+    package var hasOutput: Bool { !queued.isEmpty || !unsent.isEmpty || hasCiphertext }
     /// The socket did not accept all of the last write.
     var isBlocked: Bool { !unsent.isEmpty }
     /// Bytes of a frame that is not complete yet.
     package var partialBytes: Int { parser.bufferedBytes }
+    /// A frame or a record has begun to arrive. Valid after `next` has returned nil.
+    package var hasPartialInput: Bool { partialBytes > 0 || engine?.hasPartialRecord == true }
 
     /// Whom the other side's certificate names.
     package func peerName(in cluster: String) throws(LinkFailure) -> CertificateName.Holder {
@@ -96,10 +105,17 @@ package final class SecureStream {
 
     /// The next frame that has come; nil when there is none.
     /// - Throws: `WireError`: the other side says what is no frame.
-    package func next() throws(WireError) -> ApplicationFrame? { try parser.next() }
+    package func next() throws(WireError) -> ApplicationFrame? {
+        if let frame = try parser.next() { return frame }
+        parser.wipeParsedFrames()
+        return nil
+    }
 
     /// Adds a frame to the next write.
     package func queue(_ frame: [UInt8]) { queued.appendSecret(frame) }
+
+    /// The same, leaving no copy in `frame`.
+    package func queue(moving frame: inout [UInt8]) { queued.appendSecret(moving: &frame) }
 
     /// Sends a frame, or keeps it until the socket takes it.
     package func send(_ frame: [UInt8]) throws(LinkFailure) {
@@ -140,24 +156,20 @@ package final class SecureStream {
         return nil
     }
 
-    /// Decrypts what `read` returned, and wipes it.
-    func accept(_ input: inout [UInt8]) throws(LinkFailure) {
-        defer { input.wipe() }
-        if let engine {
-            var failure: LinkFailure?
-            input.withUnsafeBytes { bytes in
-                do throws(LinkFailure) { try engine.receive(bytes) } catch { failure = error }
-            }
-            if let failure { throw failure }
-            input.removeAll(keepingCapacity: true)
-            try engine.readPlaintext(into: &input)
+    /// Decrypts what `read` returned, and leaves no plaintext in it.
+    package func accept(_ input: inout [UInt8]) throws(LinkFailure) {
+        guard let engine else { return parser.append(moving: &input) }
+        var failure: LinkFailure?
+        input.withUnsafeBytes { bytes in
+            do throws(LinkFailure) { try engine.receive(bytes) } catch { failure = error }
         }
-        parser.append(input)
-        if engine?.isClosedByPeer == true { throw .closedByPeer }
+        if let failure { throw failure }
+        try engine.readPlaintext { parser.append(moving: &$0) }
+        if engine.isClosedByPeer { throw .closedByPeer }
     }
 
     /// The next bytes to write; nil if there are none. Call `finishWriting` before taking more.
-    func takeOutput() throws(LinkFailure) -> [UInt8]? {
+    package func takeOutput() throws(LinkFailure) -> [UInt8]? {
         var output: [UInt8] = []
         if !unsent.isEmpty {
             swap(&output, &unsent)
@@ -188,27 +200,11 @@ package final class SecureStream {
     }
 
     /// Keeps what was not written; false if the socket is full.
-    func finishWriting(_ output: inout [UInt8], count: Int) -> Bool {
+    package func finishWriting(_ output: inout [UInt8], count: Int) -> Bool {
         if count < output.count { unsent = [] + output[count...] }
         if engine == nil { output.wipe() }
         return unsent.isEmpty
     }
-
-    #if !hasFeature(Embedded)
-        /// The client wants this connection to be a direct channel.
-        package var isChannel: Bool { engine?.isChannel == true }
-
-        /// Lends the socket and its `TrafficKeys` for passing to another process, and closes without sending anything.
-        /// Does nothing if the connection cannot be exported.
-        package func export(_ pass: (_ socket: Int32, _ keys: [UInt8]) -> Void) {
-            guard !isClosed, unsentBytes == 0, var keys = engine?.exportKeys() else { return }
-            isClosed = true
-            pass(socket, keys)
-            keys.wipe()
-            parser.wipe()
-            Glibc.close(socket)
-        }
-    #endif
 
     /// Wakes whoever waits for the socket, without closing it under them.
     package func shutDown() { Glibc.shutdown(socket, Int32(SHUT_RDWR)) }
@@ -217,11 +213,13 @@ package final class SecureStream {
     package func close() {
         guard !isClosed else { return }
         isClosed = true
-        try? flush()
-        engine?.close()
-        try? flush()
+        if ownsSocket {
+            try? flush()
+            engine?.close()
+            try? flush()
+            Glibc.close(socket)
+        }
         queued.wipe()
         parser.wipe()
-        Glibc.close(socket)
     }
 }

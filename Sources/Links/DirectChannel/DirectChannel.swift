@@ -4,19 +4,22 @@ package import RingLink
 internal import Synchronization
 internal import TransportSecurity
 
-// The token host's end of a TLS connection that the node has authenticated and passed on. It carries only calls and
-// their replies. As in the gateway, a client is served only as fast as it reads, and all that it can queue is bounded.
+// The token host's end of a TLS connection, whose socket and pre-shared key the node has passed on. It carries only
+// calls and their replies. As in the gateway, a client is served only as fast as it reads, and all that it can queue is
+// bounded.
 
-/// Safe to use from any thread. Locks are taken in the order input, output, requests.
+/// Safe to use from any thread. Locks are taken in the order input, output, and then stream or requests.
 package final class DirectChannel: HostChannel {
     private struct Input {
-        var reader: RecordReader
-        var parser = ApplicationFrameParser()
+        /// Nil once the handshake is complete.
+        var handshakeDeadline: Int64?
         var partialSince: Int64?
     }
 
     private struct Output {
-        var stream: ChannelOutput
+        /// When the oldest frame was queued that no flush has handled.
+        var queuedAt: Int64?
+        var flushedAt: Int64 = 0
         var events: (forData: Bool, forRoom: Bool)?
         var fullSince: Int64?
     }
@@ -37,32 +40,41 @@ package final class DirectChannel: HostChannel {
     /// Early, because `maintain` is called only every 20 ms while requests are slow.
     private static let heartbeatNanoseconds = ApplicationLinkLimits.heartbeatNanoseconds * 4 / 5
 
-    private let socket: ChannelSocket
+    private static let context: ChannelContext? = try? ChannelContext(role: .server)
+
+    package let socket: ChannelSocket
     private let frameNanoseconds: Int64
     private let input: UnfairMutex<Input>
-    private let output: UnfairMutex<Output>
+    private let output: UnfairMutex<Output> = UnfairMutex(Output())
+    /// Never locked during a system call, so that one worker can read while another writes.
+    private let stream: UnfairMutex<SecureStream>
     private let requests = UnfairMutex(Requests())
     private let queuedCount = Atomic<Int>(0)
     /// The client has too much output to read.
     private let isFull = Atomic<Bool>(false)
     private let closedFlag = Atomic<Bool>(false)
 
-    /// Tells the client that the channel is open. Nil if the keys are unusable.
+    /// Responds to the ClientHello, which is waiting in the socket. Nil if OpenSSL cannot create a connection.
+    /// - Parameter parameters: Begin with an encoded `PreSharedKey`.
     package init?(
-        on socket: ChannelSocket, keys: UnsafeRawBufferPointer,
+        on socket: ChannelSocket, parameters: UnsafeRawBufferPointer,
+        handshakeNanoseconds: Int64 = ApplicationLinkLimits.handshakeNanoseconds,
         frameNanoseconds: Int64 = ApplicationLinkLimits.frameNanoseconds
     ) {
-        guard let (reader, writer) = TrafficKeys.resume(keys) else { return nil }
+        guard let context = Self.context, let key = PreSharedKey(prefixOf: parameters),
+            let engine = try? TLSEngine(context: context, key: key)
+        else { return nil }
+        let now = RingClock.now()
         self.socket = socket
         self.frameNanoseconds = frameNanoseconds
-        input = UnfairMutex(Input(reader: reader))
-        output = UnfairMutex(Output(stream: ChannelOutput(socket: socket.descriptor, writer: writer)))
-        send(.heartbeat, at: RingClock.now())
+        input = UnfairMutex(Input(handshakeDeadline: now + handshakeNanoseconds))
+        stream = UnfairMutex(SecureStream(socket: socket.descriptor, engine: engine, ownsSocket: false))
+        // The key exchange runs on the setup thread, where it delays no request. The flush registers the socket.
+        transfer()
+        output.withLock { flush(&$0, at: now) }
     }
 
     deinit {
-        input.withLock { $0.parser.wipe() }
-        output.withLock { $0.stream.discardFrames() }
         requests.withLock { for index in $0.queue.indices { $0.queue[index].bytes.wipe() } }
     }
 
@@ -91,7 +103,7 @@ package final class DirectChannel: HostChannel {
 
     package func transfer() {
         let now = RingClock.now()
-        output.withLock { if $0.stream.unsentBytes > 0 { flush(&$0, at: now) } }
+        output.withLock { if $0.events?.forRoom == true { flush(&$0, at: now) } }
         guard !isFull.load(ordering: .relaxed) else { return }
         input.withLock { input in
             guard !isClosed else { return }
@@ -101,10 +113,14 @@ package final class DirectChannel: HostChannel {
 
     private func receive(_ input: inout Input, at now: Int64) throws {
         guard var bytes = try SecureStream.read(from: socket.descriptor) else { return }
-        defer { bytes.wipe() }
-        try input.reader.open(&bytes)
-        input.parser.append(bytes)
-        while let frame = try input.parser.next() {
+        try stream.withLock { try $0.accept(&bytes) }
+        if input.handshakeDeadline != nil {
+            guard stream.withLock({ $0.isSecure }) else { return output.withLock { flush(&$0, at: now) } }
+            input.handshakeDeadline = nil
+            // This tells the client that the channel is open.
+            send(.heartbeat, at: now)
+        }
+        while let frame = try stream.withLock({ try $0.next() }) {
             // The gateway must see logins, to decide which peers may use them.
             guard case .call(let number, let milliseconds, _, _, let request) = frame,
                 !OperationRequest.changesLogin(request)
@@ -117,8 +133,7 @@ package final class DirectChannel: HostChannel {
                 send(.failed(number: number, failure), at: now)
             }
         }
-        if input.parser.bufferedBytes == 0 { input.parser.wipe() }
-        let isPartial = input.parser.bufferedBytes + input.reader.bufferedBytes > 0
+        let isPartial = stream.withLock { $0.hasPartialInput }
         input.partialSince = isPartial ? input.partialSince ?? now : nil
         // On a slow network, the client must not take the upload of a long request for silence.
         guard let since = input.partialSince else { return }
@@ -158,11 +173,6 @@ package final class DirectChannel: HostChannel {
         finish(with: .failed(number: number, .expired), mayBatch: false)
     }
 
-    /// The lock's holder is not the crashing thread, which is inside the module.
-    package func replyWhileCrashing(to number: UInt64, _ bytes: UnsafeRawBufferPointer) {
-        output.withLock { $0.stream.sendWithoutAllocating(reply: bytes, to: number) }
-    }
-
     private func finish(with frame: ApplicationFrame, mayBatch: Bool) {
         requests.withLock { $0.open -= 1 }
         send(frame, mayBatch: mayBatch, at: RingClock.now())
@@ -170,20 +180,42 @@ package final class DirectChannel: HostChannel {
 
     private func send(_ frame: ApplicationFrame, mayBatch: Bool = false, at now: Int64) {
         output.withLock { output in
-            output.stream.queue(frame, at: now)
-            let age = now - (output.stream.queuedAt ?? now)
+            queue(frame, &output, at: now)
+            let age = now - (output.queuedAt ?? now)
             if mayBatch, age < Self.batchNanoseconds, queuedCount.load(ordering: .relaxed) > 0 { return }
             flush(&output, at: now)
         }
     }
 
+    private func queue(_ frame: ApplicationFrame, _ output: inout Output, at now: Int64) {
+        // The service's replies are within the limits of a frame.
+        guard var bytes = try? frame.encode() else { return }
+        output.queuedAt = output.queuedAt ?? now
+        stream.withLock { $0.queue(moving: &bytes) }
+    }
+
+    /// Returns the number of bytes that the socket has not accepted. The output lock keeps the records in order.
+    private func write() throws -> Int {
+        while var records = try stream.withLock({ try $0.takeOutput() }) {
+            let count = try SecureStream.write(records, to: socket.descriptor)
+            let unsentBytes: Int? = stream.withLock { stream in
+                guard stream.finishWriting(&records, count: count) else { return stream.unsentBytes }
+                return stream.hasOutput ? nil : 0
+            }
+            if let unsentBytes { return unsentBytes }
+        }
+        return 0
+    }
+
     private func flush(_ output: inout Output, at now: Int64) {
-        guard !isClosed, socket.lease(at: now) != .revoked, (try? output.stream.flush(at: now)) != nil
-        else { return close() }
-        let hasBacklog = output.stream.unsentBytes > ApplicationLinkLimits.unsentBytes
+        if output.queuedAt.take() != nil { output.flushedAt = now }
+        guard !isClosed, socket.lease(at: now) != .revoked, let unsentBytes = try? write() else {
+            return close()
+        }
+        let hasBacklog = unsentBytes > ApplicationLinkLimits.unsentBytes
         output.fullSince = hasBacklog ? output.fullSince ?? now : nil
         isFull.store(hasBacklog, ordering: .relaxed)
-        let events = (forData: !hasBacklog, forRoom: output.stream.unsentBytes > 0)
+        let events = (forData: !hasBacklog, forRoom: unsentBytes > 0)
         if let registered = output.events, registered == events { return }
         output.events = events
         if !socket.watch(forData: events.forData, forRoom: events.forRoom) { close() }
@@ -194,10 +226,10 @@ package final class DirectChannel: HostChannel {
     // MARK: - Timers
 
     private func queueHeartbeat(_ output: inout Output, awaitedSince since: Int64, at now: Int64) {
-        guard now - max(since, output.stream.flushedAt) >= Self.heartbeatNanoseconds,
+        guard now - max(since, output.flushedAt) >= Self.heartbeatNanoseconds,
             socket.lease(at: now) == .valid
         else { return }
-        output.stream.queue(.heartbeat, at: now)
+        queue(.heartbeat, &output, at: now)
     }
 
     package func maintain() -> Bool {
@@ -209,9 +241,9 @@ package final class DirectChannel: HostChannel {
             flush(&output, at: now)
             return output.fullSince
         }
-        if let since = fullSince ?? input.withLock({ $0.partialSince }), now - since > frameNanoseconds {
-            close()
-        }
+        let (handshakeDeadline, partialSince) = input.withLock { ($0.handshakeDeadline, $0.partialSince) }
+        if let handshakeDeadline, now > handshakeDeadline { close() }
+        if let since = fullSince ?? partialSince, now - since > frameNanoseconds { close() }
         return !isClosed && (isAwaited || queuedCount.load(ordering: .relaxed) > 0)
     }
 }

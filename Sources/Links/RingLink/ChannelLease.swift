@@ -6,6 +6,8 @@ internal import Glibc
 
 /// The message that accompanies the socket: a serial number, and parameters for the service.
 package enum ChannelOffer {
+    /// Both sides must have the same version. In release 0.4.0 it is 1, and the parameters have another meaning.
+    static let version: UInt32 = 2
     package static let parameterBytes = 120
     static let bytes = 8 + parameterBytes
 }
@@ -15,14 +17,13 @@ package final class ChannelLease {
     private let rings: SharedMemory
     private let serial: UInt64 = .random(in: 1 ... .max)
 
-    /// Passes a copy of `descriptor` to the host, and revokes the ring's previous channel. Nil if the host takes none.
+    /// Passes a copy of `descriptor` to the host, and revokes the ring's previous channel. Nil if that fails.
     init?(
         passing descriptor: Int32, parameters: [UInt8], over socket: Int32, _ rings: SharedMemory,
         until end: Int64
     ) {
         self.rings = rings
-        guard rings.load32(RingLayout.acceptsChannel) == 1, parameters.count <= ChannelOffer.parameterBytes
-        else { return nil }
+        guard parameters.count <= ChannelOffer.parameterBytes else { return nil }
         rings.store64(RingLayout.channelSerial, serial)
         renew(until: end)
         var offer = [UInt8](repeating: 0, count: ChannelOffer.bytes)
@@ -34,7 +35,18 @@ package final class ChannelLease {
         }
     }
 
-    deinit { if isCurrent { rings.store64(RingLayout.channelSerial, 0) } }
+    deinit { revoke() }
+
+    /// Closes the channel for good.
+    package func revoke() { if isCurrent { rings.store64(RingLayout.channelSerial, 0) } }
+
+    /// Whether the host has blamed this request on the channel for a crash. The ring outlives the host.
+    package func hasCrashNotice(for number: UInt64) -> Bool {
+        let count = min(Int(rings.load32(RingLayout.crashNoticeCount)), RingLayout.mostCrashNotices)
+        return (0..<count).map(RingLayout.crashNotice).contains {
+            rings.load64($0.serial) == serial && rings.load64($0.number) == number
+        }
+    }
 
     /// When a request on the channel last continued a multi-part operation; nil if none has.
     package var streamStepAt: Int64? {

@@ -19,6 +19,7 @@ package struct ChannelRequest: Sendable {
 
 /// The host's end of a socket that a client has passed. No method blocks, and any thread may call them.
 package protocol HostChannel: AnyObject, Sendable {
+    var socket: ChannelSocket { get }
     /// The number of requests that `claim` would return now.
     var pendingCount: Int { get }
     var isClosed: Bool { get }
@@ -30,8 +31,6 @@ package protocol HostChannel: AnyObject, Sendable {
     func reply(to number: UInt64, _ bytes: [UInt8], mayBatch: Bool)
     /// The request's deadline passed before it was started.
     func reject(expired number: UInt64)
-    /// For a signal handler: allocates no memory.
-    func replyWhileCrashing(to number: UInt64, _ bytes: UnsafeRawBufferPointer)
     /// Sends what is due and enforces time limits. Returns true if it must be called again within milliseconds.
     func maintain() -> Bool
     func close()
@@ -80,6 +79,18 @@ package final class ChannelSocket: Sendable {
     /// See `ChannelLease.streamStepAt`.
     package func noteStreamStep(at now: Int64) {
         rings.store64(RingLayout.channelStreamStepAt, UInt64(bitPattern: RingClock.shared(now)))
+    }
+
+    /// See `ChannelLease.hasCrashNotice`. It takes no lock and allocates no memory, so a signal handler may call it.
+    func writeCrashNotice(for number: UInt64) {
+        while true {
+            let index = rings.load32(RingLayout.crashNoticeCount)
+            guard Int(index) < RingLayout.mostCrashNotices else { return }
+            guard rings.swap32(RingLayout.crashNoticeCount, index, index + 1) else { continue }
+            let notice = RingLayout.crashNotice(Int(index))
+            rings.store64(notice.number, number)
+            return rings.store64(notice.serial, serial)
+        }
     }
 
     /// Chooses when `HostChannel.transfer` is called; false if the kernel refuses.

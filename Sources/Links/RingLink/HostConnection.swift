@@ -23,7 +23,7 @@ struct HostRequest {
 
 /// What a client says of itself, for people to read. It may say anything.
 package final class RingClientNotes: Sendable {
-    private let rings: SharedMemory
+    let rings: SharedMemory
 
     private let group = Atomic<Int>(0)
     private let regroup: @Sendable (Int) -> Void

@@ -146,10 +146,14 @@ package final class RingClient: Sendable {
 
     private var isWatched: Bool { rings.load32(RingLayout.watched) != 0 }
 
+    /// False for a host of an earlier release.
+    package var acceptsChannels: Bool { rings.load32(RingLayout.channelVersion) == ChannelOffer.version }
+
     /// Has the host serve requests on a socket as this client's own. The descriptor remains the caller's to close.
     /// - Returns: Nil if the host takes no socket.
     package func openChannel(on descriptor: Int32, parameters: [UInt8], until end: Int64) -> ChannelLease? {
-        ChannelLease(passing: descriptor, parameters: parameters, over: socket, rings, until: end)
+        guard acceptsChannels else { return nil }
+        return ChannelLease(passing: descriptor, parameters: parameters, over: socket, rings, until: end)
     }
 
     /// Asks the host to wake `set` after its next reply. Older hosts ignore this.

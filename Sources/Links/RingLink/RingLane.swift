@@ -7,13 +7,18 @@ package struct RingLane: Sendable {
     let connection: HostConnection
     let source: HostRequest.Source
 
-    /// The last reply of a process that crashes. Allocates no memory. `serve` must not return afterwards.
-    package func reply(_ bytes: UnsafeRawBufferPointer) {
+    /// Blames the request for a crash. Allocates no memory. `serve` must not return afterwards.
+    /// - Parameter notice: The reply in shared memory. A signal handler cannot use TLS, so a request from a channel is
+    ///   only named in the ring, and the ring's client replies for the host.
+    package func reportCrash(_ notice: UnsafeRawBufferPointer) {
         switch source {
-        case .lane(let number): connection.reply(number, status: ReplyStatus.served, bytes)
-        case .channel(let channel, let number): channel.replyWhileCrashing(to: number, bytes)
+        case .lane(let number): connection.reply(number, status: ReplyStatus.served, notice)
+        case .channel(let channel, let number): channel.socket.writeCrashNotice(for: number)
         }
     }
+
+    /// Ends the channel on which the request came, if any. Allocates no memory.
+    package func shutDownChannel() { if case .channel(let channel, _) = source { channel.socket.shutDown() } }
 
     func send(_ reply: [UInt8], mayBatch: Bool) {
         switch source {

@@ -45,12 +45,19 @@ enum RingLayout {
     static let wantsSignal = 384
     /// 1 while the host notices a new request without a signal.
     static let watched = 448
-    /// 1 if the host understands a `ChannelOffer`. Older hosts would close the connection.
-    static let acceptsChannel = 512
+    /// The `ChannelOffer.version` that the host understands; 0 for none.
+    static let channelVersion: Int = 512
     /// See `ChannelLease`. Times are those of CLOCK_MONOTONIC.
     static let channelSerial = 520
     static let channelValidUntil = 528
     static let channelStreamStepAt = 536
+    /// The requests from channels that a crashing host blames: a count, and for each the serial number of its channel
+    /// and its own number. There is room for every worker and its replacement.
+    static let crashNoticeCount: Int = 544
+    static var mostCrashNotices: Int { 2 * RingLimits.workers }
+    static func crashNotice(_ index: Int) -> (serial: Int, number: Int) {
+        (1_024 + 16 * index, 1_032 + 16 * index)
+    }
     static let origin = 192
     static let originBytes = 128
     private static let headers = 4_096

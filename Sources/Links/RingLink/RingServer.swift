@@ -339,7 +339,7 @@ package final class RingServer: Sendable {
             return false
         }
         rings.store64(0, RingLayout.magic)
-        rings.store32(RingLayout.acceptsChannel, 1)
+        rings.store32(RingLayout.channelVersion, ChannelOffer.version)
         desk.lastNumber += 1
         let number = desk.lastNumber
         let connection = HostConnection(

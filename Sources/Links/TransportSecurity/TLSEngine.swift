@@ -12,7 +12,6 @@ package final class TLSEngine {
     package enum Role { case client, server }
 
     private let ssl: OpaquePointer
-    var pointer: OpaquePointer { ssl }
     /// Ciphertext from the peer, for OpenSSL to read.
     private let incoming: OpaquePointer
     /// Ciphertext that OpenSSL wrote, for the peer.
@@ -21,10 +20,8 @@ package final class TLSEngine {
     /// the client's certificate.
     package private(set) var isHandshakeComplete = false
     package private(set) var isClosedByPeer = false
-    /// The traffic secrets of a connection that may be exported; see TrafficKeys.swift.
-    var secrets: (client: [UInt8], server: [UInt8]) = ([], [])
-    /// The output before the last step of the handshake, in which a server could already send a session ticket.
-    private var handshakeOutputBytes: UInt64 = 0
+    /// Set during the handshake of a direct channel. OpenSSL's callbacks reach it through an unretained pointer.
+    private var channelHandshake: ChannelHandshake?
 
     private static let chunkBytes = 16 * 1024
 
@@ -32,9 +29,29 @@ package final class TLSEngine {
     /// - Parameter protocolName: What a client offers to speak over it (ALPN, RFC 7301); nil: nothing is said about
     ///   that.
     /// - Throws: `.tlsFailed` when OpenSSL has no memory left.
-    package init(context: TLSContext, role: Role, protocolName: String? = nil) throws(LinkFailure) {
+    package convenience init(context: TLSContext, role: Role, protocolName: String? = nil) throws(LinkFailure)
+    {
+        defer { withExtendedLifetime(context) {} }
+        try self.init(context.pointer, role: role, protocolName: protocolName)
+    }
+
+    /// One end of a direct channel that has not begun.
+    package convenience init(context: ChannelContext, key: PreSharedKey) throws(LinkFailure) {
+        try self.init(context: context, handshake: ChannelHandshake(key: key))
+    }
+
+    convenience init(context: ChannelContext, handshake: ChannelHandshake) throws(LinkFailure) {
+        defer { withExtendedLifetime(context) {} }
+        try self.init(context.pointer, role: context.role, protocolName: TLSPolicy.channelProtocol)
+        channelHandshake = handshake
+        guard SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(handshake).toOpaque()) == 1 else {
+            throw .tlsFailed("out of memory")
+        }
+    }
+
+    private init(_ context: OpaquePointer, role: Role, protocolName: String?) throws(LinkFailure) {
         OpenSSLErrors.clear()
-        guard let ssl = SSL_new(context.pointer) else {
+        guard let ssl = SSL_new(context) else {
             throw .tlsFailed(OpenSSLErrors.text(of: OpenSSLErrors.first()))
         }
         guard let incoming = BIO_new(BIO_s_mem()), let outgoing = BIO_new(BIO_s_mem()) else {
@@ -48,13 +65,7 @@ package final class TLSEngine {
         SSL_set0_wbio(ssl, outgoing)
         switch role {
         case .client: SSL_set_connect_state(ssl)
-        case .server:
-            SSL_set_accept_state(ssl)
-            SSL_set_ex_data(ssl, 0, Unmanaged.passUnretained(self).toOpaque())
-        }
-        if protocolName == TLSPolicy.channelProtocol {
-            // A channel is busy, so it keeps its buffers between records.
-            _ = SSL_ctrl(ssl, SSL_CTRL_CLEAR_MODE, .init(SSL_MODE_RELEASE_BUFFERS), nil)
+        case .server: SSL_set_accept_state(ssl)
         }
         if let protocolName {
             let list = [UInt8(clamping: protocolName.utf8.count)] + protocolName.utf8
@@ -65,19 +76,13 @@ package final class TLSEngine {
     }
 
     // Frees both BIOs too: the SSL owns them since SSL_set0_rbio and SSL_set0_wbio.
-    deinit {
-        SSL_free(ssl)
-        wipeSecrets()
-    }
+    deinit { SSL_free(ssl) }
 
-    func wipeSecrets() {
-        secrets.client.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
-        secrets.server.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
-        secrets = ([], [])
-    }
+    /// Both ends have agreed on a pre-shared key. OpenSSL reports that as a reused session.
+    var usesPreSharedKey: Bool { SSL_session_reused(ssl) == 1 }
 
-    /// Whether a server has used its traffic key.
-    var hasWrittenRecords: Bool { BIO_number_written(outgoing) != handshakeOutputBytes }
+    /// After `readPlaintext`, whether OpenSSL holds a part of the next record.
+    package var hasPartialRecord: Bool { SSL_has_pending(ssl) == 1 }
 
     /// Takes in ciphertext and moves the handshake on. Call with no bytes to begin as a client.
     /// - Throws: the failure that ends this connection; `takeCiphertext` may then still hold an alert.
@@ -88,19 +93,26 @@ package final class TLSEngine {
         }
         guard !isHandshakeComplete else { return }
         OpenSSLErrors.clear()
-        handshakeOutputBytes = BIO_number_written(outgoing)
         let result = SSL_do_handshake(ssl)
-        if result == 1 {
-            isHandshakeComplete = true
-            return
+        guard result == 1 else { return try judge(result) }
+        if channelHandshake != nil {
+            // openssl.cnf can add certificates and trust anchors to every context.
+            guard usesPreSharedKey else { throw .tlsFailed("the peer did not use the pre-shared key") }
+            SSL_set_ex_data(ssl, 0, nil)
+            channelHandshake = nil
         }
-        try judge(result)
+        isHandshakeComplete = true
     }
 
     /// Appends all plaintext that has become readable to `output`.
     /// - Throws: the failure that ends this connection. A proper end by the peer isn't thrown; it sets
     ///   `isClosedByPeer`.
     package func readPlaintext(into output: inout [UInt8]) throws(LinkFailure) {
+        try readPlaintext { output.append(contentsOf: $0) }
+    }
+
+    /// The same in pieces. `consume` may take a piece's storage; what it leaves is erased.
+    package func readPlaintext(_ consume: (inout [UInt8]) -> Void) throws(LinkFailure) {
         guard isHandshakeComplete else { return }
         while !isClosedByPeer {
             OpenSSLErrors.clear()
@@ -112,8 +124,10 @@ package final class TLSEngine {
                 count = max(0, Int(result))
             }
             if result > 0 {
-                output.append(contentsOf: chunk)
-                chunk.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
+                consume(&chunk)
+                if !chunk.isEmpty {
+                    chunk.withUnsafeMutableBytes { OPENSSL_cleanse($0.baseAddress, $0.count) }
+                }
                 if BIO_ctrl_pending(incoming) == 0, SSL_has_pending(ssl) == 0 { return }
             } else {
                 try judge(result)

@@ -19,7 +19,11 @@ package enum TLSPolicy {
 
     package static let version = Version.tls13
     /// The ALPN name (RFC 7301) of a connection that a node passes to a token host.
-    package static let channelProtocol = "hsmcluster-channel/1"
+    package static let channelProtocol: String = "hsmcluster-channel/2"
+    /// Channels have one cipher suite, because a pre-shared key belongs to one hash function (RFC 8446 §4.2.11).
+    static var channelCipherSuite: (name: String, number: [UInt8]) {
+        ("TLS_AES_256_GCM_SHA384", [0x13, 0x02])
+    }
     /// The minimum for etcd, and for the API with `allowTLS12`.
     package static let legacyVersion = Version.tls12
     /// What the API offers with TLS 1.2: forward secrecy and authenticated encryption, as in TLS 1.3.

@@ -103,7 +103,7 @@ package final class TLSContext: @unchecked Sendable {
         COpenSSL_forbid_resumption(context)
         COpenSSL_set_write_modes(context)
         COpenSSL_require_peer_certificate(context, TLSPolicy.openSSLChainDepth)
-        guard setVersion(), setSignatureSchemes() else {
+        guard Self.setVersion(of: context), setSignatureSchemes() else {
             throw .refusedByOpenSSL(path: "TLS 1.3", reason: OpenSSLErrors.text(of: OpenSSLErrors.first()))
         }
         for authority in authorities.certificates
@@ -124,9 +124,9 @@ package final class TLSContext: @unchecked Sendable {
 
     deinit { SSL_CTX_free(pointer) }
 
-    private func setVersion() -> Bool {
+    static func setVersion(of context: OpaquePointer) -> Bool {
         [SSL_CTRL_SET_MIN_PROTO_VERSION, SSL_CTRL_SET_MAX_PROTO_VERSION].allSatisfy {
-            SSL_CTX_ctrl(pointer, $0, .init(TLSPolicy.version.rawValue), nil) == 1
+            SSL_CTX_ctrl(context, $0, .init(TLSPolicy.version.rawValue), nil) == 1
         }
     }
 

@@ -28,6 +28,10 @@ package final class ApplicationGateway: Sendable {
         self.settings = settings
         self.logger = logger
         let context = try Self.context(settings)
+        let channelContext: ChannelContext
+        do throws(LinkFailure) { channelContext = try ChannelContext(role: .server) } catch {
+            throw .refusedByOpenSSL(path: "TLS 1.3", reason: error.description)
+        }
         var listener: Int32 = -1
         if let host = settings.host {
             let addresses = SystemCalls.addresses(host: host, port: settings.port, passive: true)
@@ -43,7 +47,7 @@ package final class ApplicationGateway: Sendable {
         let local = try Self.listen(on: address, named: path)
         // The same mode as the token hosts' sockets.
         chmod(path, 0o660)
-        door = GatewayDoor(settings, context, listener, local: local, logger, admit: mailbox.post)
+        door = GatewayDoor(settings, context, channelContext, listener, local: local, logger, mailbox)
     }
 
     private static let backlog: Int32 = 1_024
@@ -56,11 +60,9 @@ package final class ApplicationGateway: Sendable {
     }
 
     private static func context(_ settings: GatewaySettings) throws(TransportSetupError) -> TLSContext {
-        let context = try TLSContext(
+        try TLSContext(
             identity: settings.identity,
             expected: CertificateName(clusterName: settings.clusterName, node: settings.node))
-        context.acceptChannels()
-        return context
     }
 
     /// Reads the identity's files anew. Later connections use them; those that stand stay.

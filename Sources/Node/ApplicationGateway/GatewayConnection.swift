@@ -21,7 +21,7 @@ final class GatewayConnection {
     let address: String
     let certificate: CertificateID?
     let calls: HostCalls
-    var channels = GatewayChannels()
+    private(set) var channels: GatewayChannels
     /// Why the connection is not served. It stays open until the client has read that.
     let rejection: String?
     private(set) var identity: GatewayClient
@@ -44,7 +44,7 @@ final class GatewayConnection {
     private var notifications = 0
     private var hasRetained = false
     private(set) var hasSaidGoodbye = false
-    let since: Int64
+    private let since: Int64
     private var heardAt: Int64
     private var partialSince: Int64?
     private var stuckSince: Int64?
@@ -58,7 +58,10 @@ final class GatewayConnection {
 
     private static let piecesPerTurn = 8
 
-    init(_ accepted: AcceptedConnection, _ state: GatewayState, rejection: String?, at now: Int64) {
+    init(
+        _ accepted: AcceptedConnection, _ state: GatewayState, keys: ChannelKeys, rejection: String?,
+        at now: Int64
+    ) {
         var generator = SystemRandomNumberGenerator()
         identity = GatewayClient(
             name: accepted.name, secret: GatewayClient.secret(using: &generator),
@@ -69,6 +72,7 @@ final class GatewayConnection {
         isLocal = accepted.isLocal
         account = accepted.account
         calls = HostCalls(limits: state.settings.limits)
+        channels = GatewayChannels(of: accepted.stream.descriptor, keys: keys)
         self.state = state
         self.rejection = rejection
         since = now
@@ -124,13 +128,8 @@ final class GatewayConnection {
     }
 
     func attach(_ attachment: ChannelAttachment, at now: Int64) {
-        guard let ring = client?.ring(attachment.endpoint, state.directory).client else { return }
+        guard let ring = client?.ring(attachment.grant.endpoint, state.directory).client else { return }
         channels.attach(attachment, to: ring, at: now)
-    }
-
-    /// Whether the channel comes from the same process.
-    func owns(_ attachment: ChannelAttachment) -> Bool {
-        !isLocal && identity.name == attachment.connection.name && identity.secret == attachment.secret
     }
 
     func end() {
@@ -194,7 +193,16 @@ final class GatewayConnection {
                 client.note(failovers: count, from: route.endpoint, state.directory)
             }
         case .goodbye(let isFinal): hasSaidGoodbye = isFinal
-        case .hello, .attach, .welcome, .rejected, .reply, .failed, .status, .directory: throw .wrongFormat
+        case .requestChannel(let endpoint):
+            let isAccepted =
+                !isLocal && client.ring(endpoint, state.directory).client?.acceptsChannels == true
+            let expiry = now + state.settings.limits.channelKeyNanoseconds
+            let key = isAccepted ? channels.issueKey(for: endpoint, until: expiry) : nil
+            send(.channelKey(endpoint: endpoint, key: key?.encoded))
+        case .queryLostCall(let number, let endpoint):
+            send(channels.outcome(ofLostCall: number, to: endpoint))
+        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory, .channelKey:
+            throw .wrongFormat
         }
     }
 
@@ -288,8 +296,7 @@ final class GatewayConnection {
     private func send(_ frame: ApplicationFrame) {
         // All frames built here are within the limits.
         guard var bytes = try? frame.encode() else { return }
-        defer { bytes.wipe() }
-        stream.queue(bytes)
+        stream.queue(moving: &bytes)
         hasNews = true
     }
 

@@ -16,16 +16,19 @@ final class GatewayDoor: Sendable {
         var stream: SecureStream
         var address: String
         var until: Int64
+        /// Nil once the connection is known not to be a direct channel.
+        var hello: HelloReader?
     }
 
     private let settings: GatewaySettings
     /// For those who come next.
     private let context: Mutex<TLSContext>
+    private let channelContext: ChannelContext
     /// -1 if no port is configured.
     private let listener: Int32
     private let localListener: Int32
     private let logger: Logger
-    private let admit: @Sendable (GatewayEvent) -> Void
+    private let mailbox: GatewayMailbox
     private let pipe = WakePipe()
     private let mustStop = Atomic<Bool>(false)
 
@@ -38,15 +41,16 @@ final class GatewayDoor: Sendable {
         userTimeoutMilliseconds: 10_000)
 
     init(
-        _ settings: GatewaySettings, _ context: TLSContext, _ listener: Int32, local: Int32, _ logger: Logger,
-        admit: @escaping @Sendable (GatewayEvent) -> Void
+        _ settings: GatewaySettings, _ context: TLSContext, _ channelContext: ChannelContext,
+        _ listener: Int32, local: Int32, _ logger: Logger, _ mailbox: GatewayMailbox
     ) {
         self.settings = settings
         self.context = Mutex(context)
         self.listener = listener
         localListener = local
         self.logger = logger
-        self.admit = admit
+        self.channelContext = channelContext
+        self.mailbox = mailbox
     }
 
     func use(_ context: TLSContext) { self.context.withLock { $0 = context } }
@@ -81,20 +85,12 @@ final class GatewayDoor: Sendable {
             pipe.drain()
             let now = RingClock.now()
             var kept: [Stranger] = []
-            for (index, stranger) in strangers.enumerated() {
+            for (index, var stranger) in strangers.enumerated() {
                 do throws(LinkFailure) {
                     guard now < stranger.until else { throw .handshakeTimedOut }
-                    if watched[3 + index].isReady, try goOn(stranger) { continue }
+                    if watched[3 + index].isReady, try goOn(&stranger) { continue }
                     kept.append(stranger)
-                } catch {
-                    // An application that pauses or exits leaves the setup of its channels unfinished.
-                    let isAbandoned: Bool =
-                        switch error {
-                        case .closedByPeer, .connectionLost, .handshakeTimedOut: stranger.stream.isChannel
-                        default: false
-                        }
-                    if !isAbandoned { refuse(stranger.address, error) }
-                }
+                } catch { refuse(stranger.address, error) }
             }
             strangers = kept
             if watched[1].isReady { accept(into: &strangers, refuse) }
@@ -112,7 +108,7 @@ final class GatewayDoor: Sendable {
         }
         let stream = SecureStream(unixSocket: socket)
         guard let peer = RingPeer(socket: socket) else { return }
-        admit(
+        mailbox.post(
             .accepted(
                 AcceptedConnection(
                     stream: stream, name: "user \(peer.user) on node \(settings.node)", address: "local",
@@ -120,23 +116,26 @@ final class GatewayDoor: Sendable {
                     isLocal: true, account: peer.accountName)))
     }
 
-    /// True when it was admitted.
-    private func goOn(_ stranger: Stranger) throws(LinkFailure) -> Bool {
+    /// True when the listener has finished with the connection.
+    private func goOn(_ stranger: inout Stranger) throws(LinkFailure) -> Bool {
+        switch try stranger.hello?.peek() {
+        case nil, .otherProtocol: stranger.hello = nil
+        case .incomplete: return false
+        case .rejected(let failure): throw failure
+        // This is not worth logging: the application has paused, or a load balancer has chosen another node.
+        case .unknownKey: return true
+        case .verified(let key):
+            // Only a verified hello uses the key up, because anyone on the network can read its identity.
+            if let grant = mailbox.channelKeys.remove(key.identity) {
+                mailbox.post(.attached(ChannelAttachment(stream: stranger.stream, grant: grant)))
+            }
+            return true
+        }
         if try !stranger.stream.receive() { try stranger.stream.flush() }
         guard stranger.stream.isSecure else { return false }
         let name = try stranger.stream.peerName(in: settings.clusterName)
         let accepted = AcceptedConnection(stream: stranger.stream, name: "\(name)", address: stranger.address)
-        guard stranger.stream.isChannel else {
-            admit(.accepted(accepted))
-            return true
-        }
-        guard stranger.stream.partialBytes > 0 else { return false }
-        guard case .attach(let node, let secret, let endpoint)? = try? stranger.stream.next() else {
-            throw .helloMalformed
-        }
-        // A load balancer may have chosen another node than for the application's own connection.
-        guard node == settings.node.rawValue else { throw .closedByPeer }
-        admit(.attached(ChannelAttachment(connection: accepted, secret: secret, endpoint: endpoint)))
+        mailbox.post(.accepted(accepted))
         return true
     }
 
@@ -147,6 +146,9 @@ final class GatewayDoor: Sendable {
                 do throws(LinkFailure) {
                     let stream = try SecureStream(
                         socket: socket, context: context.withLock { $0 }, role: .server)
+                    let verifier = try HelloVerifier(context: channelContext) { [mailbox] in
+                        mailbox.channelKeys.key(for: $0, at: RingClock.now())
+                    }
                     if strangers.count >= settings.limits.handshakes {
                         let oldest = strangers.removeFirst()
                         refuse(oldest.address, .tooManyUnauthenticated)
@@ -154,7 +156,8 @@ final class GatewayDoor: Sendable {
                     strangers.append(
                         Stranger(
                             stream: stream, address: address,
-                            until: RingClock.now() + settings.limits.handshakeNanoseconds))
+                            until: RingClock.now() + settings.limits.handshakeNanoseconds,
+                            hello: HelloReader(socket: socket, verifier: verifier)))
                 } catch { refuse(address, error) }
             case .failure(let problem):
                 guard problem.number != EAGAIN, problem.number != EINTR else { return }

@@ -94,8 +94,9 @@ final class GatewayLoop {
         swept = (now, state.directory.generation, state.statusGeneration)
         for connection in connections.values {
             serve(connection, isReadable: false, at: now)
-            connection.channels.renew(except: revoked, state.directory, at: now)
+            connection.channels.renew(state.directory, at: now)
         }
+        mailbox.channelKeys.removeExpired(at: now)
         guard now - usesNotedAt >= Self.useNanoseconds else { return }
         usesNotedAt = now
         for connection in connections.values { noteUse(by: connection, isNew: false) }
@@ -217,7 +218,8 @@ final class GatewayLoop {
             logger.debug("application connected", metadata: metadata)
             count(accepted.name, 1)
         }
-        let connection = GatewayConnection(accepted, state, rejection: rejection, at: now)
+        let connection = GatewayConnection(
+            accepted, state, keys: mailbox.channelKeys, rejection: rejection, at: now)
         connections[accepted.stream.descriptor] = connection
         noteUse(by: connection, isNew: true)
         activate(connection)
@@ -225,25 +227,18 @@ final class GatewayLoop {
 
     /// A channel is part of a connection that has been admitted, so the limits on connections do not count it.
     private func attach(_ attachment: ChannelAttachment, at now: Int64) {
-        defer { attachment.connection.stream.close() }
-        guard denial(of: attachment.connection) == nil else { return }
-        // An older connection of the same process may be one whose end has not been noticed yet.
-        connections.values.filter { $0.owns(attachment) }.max { $0.since < $1.since }?.attach(
-            attachment, at: now)
+        defer { attachment.stream.close() }
+        guard outage.remote == nil else { return }
+        connections[attachment.grant.connection]?.attach(attachment, at: now)
     }
 
-    private func denial(of accepted: AcceptedConnection) -> String? {
+    private func rejection(of accepted: AcceptedConnection) -> String? {
+        let (limits, node) = (state.settings.limits, state.settings.node)
         if let reason = accepted.isLocal ? outage.local : outage.remote { return reason }
         if let certificate = accepted.stream.peerCertificate, revoked.contains(certificate) {
             state.cluster.noteRevoked(certificate, from: "\(accepted.address)")
             return "the certificate (\(certificate)) is revoked"
         }
-        return nil
-    }
-
-    private func rejection(of accepted: AcceptedConnection) -> String? {
-        let (limits, node) = (state.settings.limits, state.settings.node)
-        if let reason = denial(of: accepted) { return reason }
         if mailbox.connectionCount.load(ordering: .relaxed) >= limits.connections {
             return "node \(node) has reached its limit of \(limits.connections) application connections; "
                 + "raise limits.applicationConnections in node.yaml"

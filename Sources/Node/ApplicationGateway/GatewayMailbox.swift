@@ -26,6 +26,7 @@ enum GatewayEvent: Sendable {
 /// The state that the gateway's thread shares with other threads.
 final class GatewayMailbox: Sendable {
     let pipe = WakePipe()
+    let channelKeys: ChannelKeys = ChannelKeys()
     let connectionCount = Atomic<Int>(0)
     /// See `GatewayState.streamStepAt`; `.max` until the gateway is draining.
     let streamStepAt = Atomic<Int64>(.max)

@@ -16,6 +16,8 @@ package struct GatewayLimits: Hashable, Sendable {
     package var handshakes = 1_024
     /// How long TLS may take, and the first frame after it, in nanoseconds.
     package var handshakeNanoseconds = ApplicationLinkLimits.handshakeNanoseconds
+    /// How long the key of a direct channel is valid, in nanoseconds.
+    package var channelKeyNanoseconds: Int64 = ApplicationLinkLimits.handshakeNanoseconds
     /// How long a frame may take from its first byte to its last, and how long one may not take what it is
     /// sent, in nanoseconds.
     package var frameNanoseconds = ApplicationLinkLimits.frameNanoseconds

@@ -44,7 +44,9 @@ final class GatewayState {
         let marker = ApplicationHostStatus(
             endpoint: ApplicationLinkLimits.extensions, isReady: false,
             outstanding: ApplicationLinkLimits.channelLevel)
-        let own = [marker] + condition.statuses
+        let channels = ApplicationHostStatus(
+            endpoint: ApplicationLinkLimits.channels, isReady: false, outstanding: 0)
+        let own = [marker, channels] + condition.statuses
         return .status(own + routes.prefix(DirectoryLimits.endpoints - own.count))
     }
 

@@ -86,8 +86,12 @@ package enum CrashReporter {
                 to: file, sender: sender, mechanism: mechanism, isFromSocket: lane == nil,
                 isCertain: isCertain)
             if isCertain { check?.recordCrash() }
-            notice.withUnsafeBytes { lane?.reply($0) }
+            notice.withUnsafeBytes { lane?.reportCrash($0) }
             return true
+        }
+
+        fileprivate func shutDownChannelIfReported() {
+            if phase.load(ordering: .acquiring) == .reported { lane?.shutDownChannel() }
         }
     }
 
@@ -115,7 +119,8 @@ package enum CrashReporter {
         // Initializes both now, outside of the handler.
         guard !entries.isEmpty, !notice.isEmpty else { return }
         _ = path.storeIfNil(RecordPath(recordPath))
-        TrafficKeys.keepUsableDuringExit()
+        // A second crash during a module's exit would blame every request in progress.
+        ChannelContext.disableCleanupAtExit()
         var action = sigaction()
         action.sa_flags = SA_SIGINFO | SA_ONSTACK
         action.__sigaction_handler.sa_sigaction = { number, info, _ in
@@ -146,6 +151,13 @@ package enum CrashReporter {
         defer { close(file) }
         // A crash on one of the module's own threads can be due to any request in progress.
         if !report(to: file, of: pthread_self()) { _ = report(to: file, of: nil) }
+        // The end of a channel prompts its client to ask for the notices, so it follows all of them. It cannot wait for
+        // the end of the process: exit handlers may be slow, and a child of the module may hold the socket.
+        var index = 0
+        while index < entries.count {
+            entries[index].slot.load(ordering: .acquiring)?.takeUnretainedValue().shutDownChannelIfReported()
+            index += 1
+        }
     }
 
     private static func report(to file: Int32, of thread: pthread_t?) -> Bool {

@@ -216,7 +216,7 @@ final class DataService: RingService {
         -> (any HostChannel)?
     {
         guard login.isRequired, nodes.look({ $0.values.contains(peer.process) }) else { return nil }
-        return DirectChannel(on: socket, keys: parameters)
+        return DirectChannel(on: socket, parameters: parameters)
     }
 
     func makeWorker() -> any RingWorker { GatedWorker(DataWorker(self), behind: gate) }

@@ -25,6 +25,7 @@ struct NamedTarget: Sendable, CustomTestStringConvertible {
         .init(name: "CardListFiles", target: CardListFilesTarget.self),
         .init(name: "CatalogCommands", target: CatalogCommandsTarget.self),
         .init(name: "CatalogRows", target: CatalogRowsTarget.self),
+        .init(name: "ChannelHellos", target: ChannelHellosTarget.self),
         .init(name: "Configurations", target: ConfigurationsTarget.self),
         .init(name: "Hellos", target: HellosTarget.self),
         .init(name: "Identifiers", target: IdentifiersTarget.self),
@@ -35,7 +36,6 @@ struct NamedTarget: Sendable, CustomTestStringConvertible {
         .init(name: "PeerMessages", target: PeerMessagesTarget.self),
         .init(name: "StoredValues", target: StoredValuesTarget.self),
         .init(name: "SubjectPublicKeys", target: SubjectPublicKeysTarget.self),
-        .init(name: "TLSRecords", target: TLSRecordsTarget.self),
         .init(name: "TokenHostMessages", target: TokenHostMessagesTarget.self),
     ]
 }

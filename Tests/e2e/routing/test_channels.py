@@ -217,7 +217,7 @@ def test_calls_continue_when_a_token_host_stops(cluster, client):
     assert killed not in open_channels(cluster, *client)
 
 
-@pytest.mark.parametrize("fault", ["crash", "exit"])
+@pytest.mark.parametrize("fault", ["crash", "exit", "crash-thread"])
 def test_a_request_crashes_only_two_token_hosts(cluster, client, fault):
     (session, key), before = client, hosts_with_channels(cluster)
     with module_rules(cluster, cluster.routes, [f"C_Sign {fault}"]):

@@ -1,15 +1,15 @@
 // Opens direct channels, as the provider does or by hand.
 
-import COpenSSL
 import CertificateFixture
 import ClusterModel
 import Foundation
 import OperationWire
-import RingLink
+import Synchronization
 import Testing
 
 @testable import ApplicationGateway
 @testable import ApplicationLink
+@testable import RingLink
 @testable import TransportSecurity
 
 extension NodeLinks {
@@ -32,47 +32,74 @@ extension NodeLinks {
     }
 }
 
-/// An application with a link, whose channels are under the test's control.
+/// An application whose link and channels are under the test's control.
 final class ManualClient {
     let stage: GatewayStage
     let identity: TransportIdentity
-    let links: NodeLinks
+    let link: SecureStream
+    /// The node's first status.
+    let status: [ApplicationHostStatus]
 
-    init() throws {
-        stage = try GatewayStage()
+    init(limits: GatewayLimits = GatewayLimits()) throws {
+        stage = try GatewayStage(limits: limits)
         identity = try stage.authority.client("payments")
-        links = try stage.links(identity)
-        try #require(links.finds("hsm-0"))
-        links.retain(RouteName(parsing: "hsm-0"))
-        try #require(try links.persist("hsm-0", [Order.echo]) == .reply([Order.echo]))
-    }
-
-    deinit { links.close() }
-
-    func attach(
-        as other: TransportIdentity? = nil, secret: [UInt8]? = nil, node: UInt64 = 1,
-        endpoint: String = "hsm-0", suite: String? = nil
-    )
-        throws -> SecureStream
-    {
-        let context = try TLSContext.client(other ?? identity).context
-        if let suite { try #require(SSL_CTX_set_ciphersuites(context.pointer, suite) == 1) }
         let raw = try RawClient(port: stage.gateways[0].port)
-        let stream = try SecureStream(
-            socket: dup(raw.socket), context: context, role: .client,
-            protocolName: TLSPolicy.channelProtocol)
-        try stream.begin()
-        try #require(eventually { (try? stream.receive()) != nil && stream.isSecure })
-        try stream.send(
-            ApplicationFrame.attach(node: node, secret: secret ?? links.links[0].secret, endpoint: endpoint)
-                .encode())
-        return stream
+        link = try SecureStream(
+            socket: dup(raw.socket), context: TLSContext.client(identity).context, role: .client)
+        try link.begin()
+        status = try link.greet()
+        try link.send(ApplicationFrame.retain(endpoint: "hsm-0").encode())
+        try #require(try link.echoes())
     }
 
-    func channel(as other: TransportIdentity? = nil, suite: String? = nil) throws -> SecureStream {
-        let stream = try attach(as: other, suite: suite)
+    /// The number of sockets that have reached hsm-0.
+    var passedSockets: Int { stage.services[0].sockets.withLock { $0.count } }
+
+    func requestKey(for endpoint: String = "hsm-0") throws -> PreSharedKey? {
+        try link.send(ApplicationFrame.requestChannel(endpoint: endpoint).encode())
+        guard case .channelKey(endpoint, let key)? = link.nextReply() else { throw WireError.wrongFormat }
+        return key.flatMap { PreSharedKey(encoded: $0) }
+    }
+
+    func channel(_ key: PreSharedKey? = nil) throws -> SecureStream {
+        let key: PreSharedKey? = try key ?? requestKey()
+        let engine = try TLSEngine(context: ChannelContext(role: .client), key: #require(key))
+        let raw = try RawClient(port: stage.gateways[0].port)
+        let stream = SecureStream(socket: dup(raw.socket), engine: engine)
+        try stream.begin()
         try #require(stream.nextFrame() == .status([]))
         return stream
+    }
+
+    func isRejected(_ key: PreSharedKey) throws -> Bool {
+        try isRejected(hello: TLSEngine(context: ChannelContext(role: .client), key: key).respond(to: []))
+    }
+
+    /// Whether the gateway closes the connection without sending a byte and without passing it on.
+    func isRejected(hello: [UInt8]) throws -> Bool {
+        let (raw, before) = (try RawClient(port: stage.gateways[0].port), passedSockets)
+        raw.say(hello)
+        var isClosed = false
+        let hasResponded = eventually {
+            do { return try SecureStream.read(from: raw.socket) != nil } catch { isClosed = true }
+            return true
+        }
+        return hasResponded && isClosed && passedSockets == before
+    }
+
+    /// Changes what hsm-0 has written into its rings.
+    func announceChannelVersion(_ version: UInt32) {
+        for notes in stage.services[0].origins.withLock({ $0 }) {
+            notes.rings.store32(RingLayout.channelVersion, version)
+        }
+    }
+}
+
+extension TLSEngine {
+    /// One step of the handshake. A client begins with no input.
+    func respond(to input: [UInt8]) throws -> [UInt8] {
+        try input.withUnsafeBytes { try receive($0) }
+        return takeCiphertext(upTo: .max)
     }
 }
 
@@ -105,11 +132,28 @@ extension SecureStream {
         return frame
     }
 
-    /// Skips heartbeats.
+    /// Completes the handshake of a link, and returns the node's first status.
+    @discardableResult func greet() throws -> [ApplicationHostStatus] {
+        try #require(eventually { (try? receive()) != nil && isSecure })
+        try send(ApplicationFrame.hello(version: ApplicationLinkLimits.version, process: 1).encode())
+        guard case .welcome? = nextFrame(), case .status(let status)? = nextFrame() else {
+            throw WireError.wrongFormat
+        }
+        return status
+    }
+
+    /// Skips heartbeats and the directory.
     func nextReply() -> ApplicationFrame? {
-        while let frame = nextFrame() { if frame != .status([]) { return frame } }
+        while let frame = nextFrame() {
+            switch frame {
+            case .status, .directory: continue
+            default: return frame
+            }
+        }
         return nil
     }
+
+    func echoes() throws -> Bool { try call([Order.echo]) == .reply(number: 1, reply: [Order.echo]) }
 
     func call(_ request: [UInt8]) throws -> ApplicationFrame? {
         try send(ApplicationFrame.call(request).encode())

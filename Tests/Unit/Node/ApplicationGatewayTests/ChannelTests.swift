@@ -1,17 +1,16 @@
-// Direct channels between real links, a gateway and ring servers. The application's end is OpenSSL, so every call also
-// checks the token host's record layer against it.
+// Direct channels between real links, a gateway and ring servers.
 
 import CertificateFixture
 import ClusterModel
 import Foundation
 import OperationWire
-import RingLink
 import Synchronization
 import Testing
 import TransportSecurity
 
 @testable import ApplicationGateway
 @testable import ApplicationLink
+@testable import RingLink
 
 @Suite(.serialized) struct ChannelTests {
     @Test func aBusyRouteGetsAChannelForTheSameClient() throws {
@@ -36,19 +35,6 @@ import TransportSecurity
         for size in [1, 16_366, 16_367, 16_368, 40_000, OperationLimits.messageBytes] {
             let request = (0..<size).map { $0 < 32 ? Order.echo : UInt8($0 % 251) }
             #expect(try links.directCall(request) == .reply(request), "\(size)")
-        }
-    }
-
-    @Test(arguments: ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"])
-    func everyCipherSuiteAgreesWithOpenSSL(_ suite: String) throws {
-        let client = try ManualClient()
-        defer { withExtendedLifetime(client) {} }
-        let channel = try client.channel(suite: suite)
-        let bytes = (0..<70_000).map { $0 < 32 ? Order.echo : UInt8($0 % 251) }
-        // More than 256 records, so that the sequence number carries into its second byte.
-        for size in stride(from: 1, through: 70_000, by: 661) {
-            let request = Array(bytes.prefix(size))
-            try #require(try channel.call(request) == .reply(number: 1, reply: request), "\(size)")
         }
     }
 
@@ -94,6 +80,7 @@ import TransportSecurity
         try links.openChannel(to: "hsm-0")
         let client = try links.directCall([Order.whoAmI])
         links.openChannels[0].stream.shutDown()
+        #expect(try links.call("hsm-0", [Order.whoAmI]) == .failed(.lost))
         #expect(try links.persist("hsm-0", [Order.whoAmI]) == client)
         try links.openChannel(to: "hsm-0")
         #expect(try links.directCall([Order.whoAmI]) == client)
@@ -108,38 +95,43 @@ import TransportSecurity
         #expect(try links.directCall([Order.echo]) == .failed(.unreachable))
     }
 
-    @Test func aChannelNeedsAConnectionOfTheSameClientToTheSameNode() throws {
-        let client = try ManualClient()
-        let other = try client.stage.authority.client("other")
-        #expect(try client.attach(as: other).nextFrame() == nil)
-        #expect(try client.attach(secret: [UInt8](repeating: 1, count: 16)).nextFrame() == nil)
-        #expect(try client.attach(node: 2).nextFrame() == nil)
-        #expect(try client.attach(endpoint: "hsm-9").nextFrame() == nil)
-        let (first, second) = (try client.channel(), try client.channel())
-        #expect(first.nextFrame() == nil, "a client has one channel for each token host")
-        #expect(try second.call([Order.echo]) == .reply(number: 1, reply: [Order.echo]))
+    @Test func onlyTheBlamedCallsOfALostChannelEndWithACrashNotice() throws {
+        let stage = try GatewayStage()
+        let (links, service) = (try stage.links(), stage.services[0])
+        defer { links.close() }
+        try links.openChannel(to: "hsm-0")
+        let calls: [NodeCall] = try (0..<3).map { _ in
+            try links.begin(RouteName(parsing: "hsm-0"), [Order.hold], replyBytes: 1, deadline: soon())
+        }
+        defer { for _ in calls { service.release.signal() } }
+        links.flush()
+        let socket = try #require(service.sockets.withLock { $0.last })
+        for blamed in [calls[0], calls[2]] { socket.writeCrashNotice(for: blamed.call.number) }
+        socket.shutDown()
+        for call in calls { try #require(links.wait(for: [call], until: soon()) == 0) }
+        let notice = LinkAnswer.reply(try OperationReply.crashNotice.encode())
+        #expect(calls.map(links.take) == [notice, .failed(.lost), notice])
     }
 
     enum Withdrawal: CaseIterable {
-        case certificate, certificateOfChannel, outage, disconnection, noUsers
+        case certificate, outage, disconnection, noUsers
     }
 
     /// The client retains its objects, so its ring stays open, and it ignores the end of its own connection.
     @Test(arguments: Withdrawal.allCases) func theNodeEndsAChannel(_ withdrawal: Withdrawal) throws {
         let client = try ManualClient()
         let (stage, first) = (client.stage, try client.identity.certificateID())
-        let renewed = try stage.authority.client("payments")
-        let channel = try client.channel(as: renewed)
+        let channel = try client.channel()
+        let unusedKey = try #require(try client.requestKey())
         #expect(try channel.call([Order.echo]) == .reply(number: 1, reply: [Order.echo]))
         switch withdrawal {
         case .certificate: stage.gateways[0].update(revoked: [first])
-        case .certificateOfChannel: stage.gateways[0].update(revoked: [try renewed.certificateID()])
         case .outage: stage.gateways[0].rejectApplications("behind")
-        case .disconnection: client.links.links[0].rest()
+        case .disconnection: client.link.close()
         case .noUsers: try stage.publish(loginRequired: false)
         }
         #expect(channel.nextFrame() == nil)
-        #expect(try client.attach(as: renewed).nextFrame() == nil)
+        #expect(try client.isRejected(unusedKey))
     }
 
     @Test func anEnforcedRevocationAppliesToTheNextRequest() throws {
@@ -159,7 +151,7 @@ import TransportSecurity
         let thaw = DispatchSemaphore(value: 0)
         defer { thaw.signal() }
         client.stage.peers.onRead.withLock { $0 = { _ in thaw.wait(timeout: .now() + 60) == .success } }
-        client.links.links[0].tell(.synchronize(number: 1_000))
+        try client.link.send(ApplicationFrame.synchronize(number: 1_000).encode())
         let socket = try #require(service.sockets.withLock { $0.last })
         try #require(eventually { socket.lease(at: RingClock.now()) == .lapsed })
         try channel.send(ApplicationFrame.call([Order.echo]).encode())
@@ -219,7 +211,7 @@ import TransportSecurity
         let (channel, service) = (try client.channel(), client.stage.services[0])
         let large = [Order.produce, 0, 0, 15, 0]
         try channel.send(try (1...64).flatMap { try ApplicationFrame.call(large, number: $0).encode() })
-        #expect(try client.links.persist("hsm-0", [Order.echo]) == .reply([Order.echo]))
+        #expect(try client.link.echoes())
         #expect(eventually { service.channels.withLock { $0.last?.isClosed == true } })
         #expect(try #require(service.channels.withLock { $0.last }).claim() == nil)
         #expect(service.served.count.load(ordering: .relaxed) < 50)

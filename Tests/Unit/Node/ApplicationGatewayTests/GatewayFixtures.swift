@@ -36,6 +36,7 @@ final class EchoService: RingService {
     let release = DispatchSemaphore(value: 0)
     let sockets = Mutex<[ChannelSocket]>([])
     let channels = Mutex<[DirectChannel]>([])
+    let handshakeNanoseconds: Atomic<Int64> = Atomic(ApplicationLinkLimits.handshakeNanoseconds)
     let origins = Mutex<[RingClientNotes]>([])
     let present = Atomic<Int>(0)
     func mayConnect(_ peer: RingPeer) -> Bool { true }
@@ -51,7 +52,10 @@ final class EchoService: RingService {
         -> (any HostChannel)?
     {
         sockets.withLock { $0.append(socket) }
-        let channel = DirectChannel(on: socket, keys: parameters, frameNanoseconds: 3_000_000_000)
+        let channel = DirectChannel(
+            on: socket, parameters: parameters,
+            handshakeNanoseconds: handshakeNanoseconds.load(ordering: .relaxed),
+            frameNanoseconds: 3_000_000_000)
         if let channel { channels.withLock { $0.append(channel) } }
         return channel
     }

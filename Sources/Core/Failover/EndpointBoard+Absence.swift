@@ -5,20 +5,13 @@ internal import Synchronization
 // and an HSM that hangs or is full must not stop the others. docs/design/results.md states the rules.
 
 /// A wait for a second HSM that has ended without its result.
-package struct ConfirmationWait: Sendable {
+struct ConfirmationWait: Sendable {
     /// The routes that have not failed with a definite error.
-    package var routes: EndpointSet
+    var routes: EndpointSet
     /// The routes that had the request and let it time out.
-    package var timedOut: EndpointSet
-    package var type: CallType
-    package var start: Instant
-
-    package init(routes: EndpointSet, timedOut: EndpointSet, type: CallType, start: Instant) {
-        self.routes = routes
-        self.timedOut = timedOut
-        self.type = type
-        self.start = start
-    }
+    var timedOut: EndpointSet
+    var type: CallType
+    var start: Instant
 }
 
 extension EndpointBoard {

@@ -3,7 +3,7 @@ import ClusterModel
 // A healthy HSM returns an error now and then, so only persistent errors exempt a result from its comparison.
 
 /// Errors with no result between them.
-package struct ErrorStreak: Sendable {
+struct ErrorStreak: Sendable {
     private static let persistentCount: Int = 6
     /// Fewer errors are enough if more would not fit into a call.
     static let persistentSlowCount: Int = 3
@@ -12,9 +12,7 @@ package struct ErrorStreak: Sendable {
     private(set) var firstAt: Instant = .origin
     private(set) var lastAt: Instant = .origin
 
-    package init() {}
-
-    package mutating func add(at now: Instant) {
+    mutating func add(at now: Instant) {
         if count == 0 { firstAt = now }
         (count, lastAt) = (count + 1, now)
     }
@@ -25,7 +23,7 @@ package struct ErrorStreak: Sendable {
         if error.sentAt >= lastAt { add(at: error.receivedAt) }
     }
 
-    package func isPersistent(_ settings: RouterSettings) -> Bool {
+    func isPersistent(_ settings: RouterSettings) -> Bool {
         count >= Self.persistentCount
             || count >= Self.persistentSlowCount && lastAt - firstAt >= settings.deadline / 3
     }

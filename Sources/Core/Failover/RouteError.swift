@@ -1,9 +1,9 @@
 import ClusterModel
 
-// Calls and streams report errors in this form, so that one rule decides whether an HSM is asked again.
+// The errors that count toward the decision whether an HSM is asked again.
 
 /// An error in response to one request.
-package struct RouteError: Sendable {
+struct RouteError: Sendable {
     enum Kind: Sendable {
         /// An error that says nothing about the request, and that the route may have caused.
         case device
@@ -19,7 +19,7 @@ package struct RouteError: Sendable {
     var receivedAt: Instant
 
     /// Nil if there was no response, or one that is not counted as an error, such as that of a busy HSM.
-    package init?(_ outcome: AttemptOutcome, on route: Int, sentAt: Instant, receivedAt: Instant) {
+    init?(_ outcome: AttemptOutcome, on route: Int, sentAt: Instant, receivedAt: Instant) {
         switch outcome {
         case .refused: kind = .refusal
         case .isolatedError: kind = .isolated

@@ -173,7 +173,7 @@ package final class Router: Sendable {
         board.landProbe(position, succeededIn: response, at: now)
     }
 
-    /// Something was learned outside of a call, as on a stream that only its own endpoint can go on with.
+    /// Something was learned outside of a call, as by the control plane.
     /// - Parameter outcome: Failures count as after their repetition.
     package func observed(
         _ outcome: AttemptOutcome, on endpoint: Int, sentAt: Instant, at now: Instant

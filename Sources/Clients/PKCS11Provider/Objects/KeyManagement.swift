@@ -215,7 +215,8 @@ extension Library {
                 return try self.generateTokenKey(session, flat, template, public: nil, in: view)[0]
             }
             let complete = try self.sessionTemplate(
-                template, flat.mechanism.givesParameters ? CKO_DOMAIN_PARAMETERS : CKO_SECRET_KEY, in: view)
+                template, flat.mechanism.generatesDomainParameters ? CKO_DOMAIN_PARAMETERS : CKO_SECRET_KEY,
+                in: view)
             let object = try self.generateSessionKey(flat, public: nil, complete, session, in: view)[0]
             return applicationHandle(of: object.handle)
         }

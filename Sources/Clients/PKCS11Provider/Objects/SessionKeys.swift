@@ -80,7 +80,7 @@ extension Library {
             session: session.handle, view: view, mechanism: FlatMechanism(mechanism: generation.mechanism),
             preferred: preferred)
         var mayDefer: Bool = true
-        while !generation.mechanism.givesParameters {
+        while !generation.mechanism.generatesDomainParameters {
             do throws(Refusal) {
                 return try perform(call) { [mayDefer] _ in .generatePackaged(generation, mayDefer: mayDefer) }
             } catch {

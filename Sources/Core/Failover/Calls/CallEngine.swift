@@ -391,19 +391,12 @@ extension Instant {
 }
 
 extension Operation {
-    /// The time of such a search is a matter of chance.
     fileprivate var searchesForPrimes: Bool {
         switch self {
-        case .generateKeyPair(let mechanism, _, _):
-            [CKM.RSA_PKCS_KEY_PAIR_GEN, CKM.DSA_KEY_PAIR_GEN, CKM.DH_PKCS_KEY_PAIR_GEN].contains(
-                mechanism.type)
-        case .generateKey(let mechanism, _): mechanism.givesParameters
-        case .generatePackaged(let generation, _): generation.operation.searchesForPrimes
+        case .generateKeyPair(let mechanism, _, _), .generateKey(let mechanism, _):
+            mechanism.searchesForPrimes
+        case .generatePackaged(let generation, _): generation.mechanism.searchesForPrimes
         default: false
         }
     }
-}
-
-extension WireMechanism {
-    package var givesParameters: Bool { (CKM.DSA_PARAMETER_GEN...CKM.DSA_FIPS_G_GEN).contains(type) }
 }

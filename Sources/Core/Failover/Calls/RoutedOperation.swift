@@ -229,7 +229,7 @@ package struct RoutedOperation {
     }
 
     /// The driver does not send the request to this HSM after all, which says nothing about its health.
-    package mutating func withhold(from endpoint: Int) {
+    mutating func withhold(from endpoint: Int) {
         if call.remove(endpoint: endpoint) != nil, !call.retry.isSequential { router.board.release(endpoint) }
         call.unsuitable = call.unsuitable.union(router.device(at: endpoint))
     }

@@ -3,6 +3,7 @@ import Dispatch
 import KeyCatalog
 import Logging
 import NodeCore
+import OperationWire
 
 // Every request to a token host's socket passes through here, and is judged by this node's catalog. The sender may be
 // ahead of that catalog, so the leader is consulted before a request is rejected.
@@ -11,6 +12,22 @@ extension NodeLoop {
     typealias CallCompletion = @Sendable (Result<EndpointReply, EndpointFailure>) -> Void
 
     private static let confirmationMilliseconds: Int64 = 1_500
+
+    /// Sends a request of this node's services. A client's rules apply here, because the node that executes the request
+    /// cannot tell it from the cluster's own.
+    func route(
+        _ endpoint: EndpointName, _ request: EndpointRequest, by caller: KeyCaller, via: NodeID?,
+        deadline: Duration,
+        completion: @escaping CallCompletion
+    ) {
+        guard caller == .cluster || catalog.denial(of: request, by: caller, isFromPeer: false) == nil else {
+            return completion(
+                .failure(
+                    EndpointFailure(
+                        .invalidRequest, detail: "\(request.name): the client may not use the key")))
+        }
+        route(endpoint, request, via: via, deadline: deadline, completion: completion)
+    }
 
     /// Calls this node's token host of an endpoint; `completion` runs exactly once, on some queue.
     /// - Parameter peer: The member that sent the request, unless this node did.

@@ -14,10 +14,12 @@ private enum RequestKey {
 
 extension Catalog {
     /// Why a request may not use one of its keys; nil if it may use all.
-    func denial(of request: EndpointRequest, isFromPeer: Bool) -> KeyDenial? {
+    package func denial(of request: EndpointRequest, by caller: KeyCaller = .cluster, isFromPeer: Bool)
+        -> KeyDenial?
+    {
         for (key, role) in request.keyRoles {
             for rules in rules(of: key, isFromPeer: isFromPeer) {
-                if let denial = rules.denial(of: role, by: .cluster) { return denial }
+                if let denial = rules.denial(of: role, by: caller) { return denial }
             }
         }
         return nil

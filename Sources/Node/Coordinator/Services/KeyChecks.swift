@@ -5,10 +5,13 @@ import ManagementModel
 import NodeCore
 import OperationWire
 
-// Translates a `KeyDenial` into an API error and an audit record. Services ask before they send a request, because the
-// request does not identify the API's client, and its reply cannot carry the typed reason.
+// Translates a `KeyDenial` into an API error and an audit record. Services ask before they send a request, because a
+// reply cannot carry the typed reason.
 
 extension KeyCaller {
+    /// - Parameter card: The registered card that the cluster updates; nil if a client has chosen the key and input.
+    init(updating card: CredentialName?) { self = card == nil ? .api() : .cluster }
+
     /// The API reaches only the default partition.
     static func api(mayUseMasterKeys: Bool = true) -> KeyCaller {
         .client(partition: Partition.defaultSlot, mayUseMasterKeys: mayUseMasterKeys)

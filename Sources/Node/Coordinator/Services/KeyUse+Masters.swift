@@ -80,7 +80,8 @@ extension KeyUse {
                 key: key?.generated?.identity, card: card)
             let transport: SocketTransport = SocketTransport(accepts: { payload($0) != nil }) { route, time in
                 await call(
-                    EndpointName(route.endpoint), request, via: route.node.map { NodeID($0) }, within: time)
+                    EndpointName(route.endpoint), request, by: KeyCaller(updating: card),
+                    via: route.node.map { NodeID($0) }, within: time)
             }
             var isOverloaded: Bool = false
             switch await handle.calls.perform(routed, over: transport) {
@@ -122,7 +123,9 @@ extension KeyUse {
         }
         // Last, so that a key that has replicas is used inside the HSMs.
         if let vault {
-            switch await call(.vault, .vault(vault), within: patience).map(payload) {
+            switch await call(.vault, .vault(vault), by: KeyCaller(updating: card), within: patience).map(
+                payload)
+            {
             case .success(let value?): return value
             case .success: reasons.append("the vault returned an unexpected response")
             case .failure(let failure): reasons.append(failure.detail)
@@ -141,7 +144,8 @@ extension KeyUse {
         _ name: EndpointName, _ request: EndpointRequest, proving key: MasterKey?, for card: CredentialName?,
         within time: Duration
     ) async -> SocketTransport.Outcome {
-        let outcome: SocketTransport.Outcome = await call(name, request, within: time)
+        let outcome: SocketTransport.Outcome = await call(
+            name, request, by: KeyCaller(updating: card), within: time)
         guard case .success = outcome, let key else { return outcome }
         guard await loop.isIntact(key.operation, on: name) == true else {
             handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
@@ -161,7 +165,7 @@ extension KeyUse {
         within patience: Duration = KeyUseLimits.deadline
     ) async throws(ManagementError) -> DerivedKey {
         let key = usable.key
-        try checkDerivation(derivation, from: key, by: card == nil ? .api() : .cluster)
+        try checkDerivation(derivation, from: key, by: KeyCaller(updating: card))
         let derived = try await use(
             key, for: card,
             .diversify(

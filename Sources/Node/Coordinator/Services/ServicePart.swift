@@ -6,6 +6,7 @@ import KeyCatalog
 import Logging
 import ManagementModel
 import NodeCore
+import OperationWire
 import Synchronization
 import TransportSecurity
 
@@ -125,11 +126,12 @@ extension ServicePart {
 
     /// Calls an endpoint through the token host of `node`, or over the best route when that is nil.
     func call(
-        _ name: EndpointName, _ request: EndpointRequest, via node: NodeID? = nil, within deadline: Duration
+        _ name: EndpointName, _ request: EndpointRequest, by caller: KeyCaller = .cluster,
+        via node: NodeID? = nil, within deadline: Duration
     ) async -> Result<EndpointReply, EndpointFailure> {
         await withCheckedContinuation { continuation in
             loop.queue.async {
-                self.loop.route(name, request, via: node, deadline: deadline) {
+                self.loop.route(name, request, by: caller, via: node, deadline: deadline) {
                     continuation.resume(returning: $0)
                 }
             }

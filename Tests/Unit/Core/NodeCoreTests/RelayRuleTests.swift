@@ -77,6 +77,10 @@ import Testing
             (unwrap(with: "supplier"), true, true), (unwrap(with: key.label), false, false),
             (unwrap(with: "HSMCluster transport"), false, false),
         ]
+        #expect(
+            catalog.denial(
+                of: diversify(genuine), by: .client(partition: 2, mayUseMasterKeys: true), isFromPeer: false)
+                == .otherPartition)
         for (request, own, peer) in rows {
             #expect(allows(request) == peer, "\(request)")
             #expect(

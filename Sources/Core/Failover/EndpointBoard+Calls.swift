@@ -294,6 +294,10 @@ extension EndpointBoard {
         if disposition == .backOff {
             call.wasBusy = true
             call.last = nil
+            guard call.retry.isStream else { return }
+            // A busy route may still take the replay, which ends its backoff, so it would be chosen again and again.
+            call.busyRoutes.insert(attempt.endpoint)
+            call.preferred = call.eligible.subtracting(call.busyRoutes)
             return
         }
         call.last = classification

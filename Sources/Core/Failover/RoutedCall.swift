@@ -116,6 +116,8 @@ package struct RoutedCall: Sendable {
     var retry: RetryRule = .freely
     /// The routes with open streams that have not been sent the step yet.
     var resumed: EndpointSet = EndpointSet()
+    /// The routes that were too busy for a step of the stream.
+    var busyRoutes: EndpointSet = EndpointSet()
     /// Lack what is needed, whatever the round.
     var unsuitable = EndpointSet()
     /// Somebody failed in this round in a way that passes: gone, busy, or nobody knows.

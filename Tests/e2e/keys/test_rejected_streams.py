@@ -40,7 +40,7 @@ def begin_verification(cluster, session):
         (True, ["C_VerifyFinal 0xc0"], [], "DEVICE_ERROR"),
         (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal busy"], "DEVICE_ERROR"),
         (True, ["C_VerifyFinal 0xc0"], ["C_VerifyFinal 0x30 once"], "DEVICE_ERROR"),
-        (True, ["C_VerifyFinal 0x20"], [], "DEVICE_ERROR"),
+        (True, ["C_VerifyFinal 0x20"], [], "OK"),
         (False, [], ["C_VerifyFinal 0x30"], "SIGNATURE_INVALID"),
         (True, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "OK"),
         (False, [], [f"{function} freeze" for function in REMOTE_FUNCTIONS], "SIGNATURE_INVALID"),

@@ -268,11 +268,12 @@ struct StreamPlan: CallPlan {
     mutating func release(_ done: CompletedCall, keepsSecond: Bool) throws(CallError) -> [UInt8] {
         defer { discardAll() }
         let accepted: Int = done.digest?.hash.first.map { Int($0) } ?? 0
-        while state.open.count < (keepsSecond ? 2 : 1),
-            let position = cursors.firstIndex(where: {
-                if case .done(accepted) = $0.phase { true } else { false }
-            })
-        {
+        for route in done.confirmedBy.union(EndpointSet(done.route))
+        where state.open.count < (keepsSecond ? 2 : 1) {
+            // A route that has been asked again may have a new stream by now.
+            guard let position = position(of: route), case .done(accepted) = cursors[position].phase else {
+                continue
+            }
             state.open.append(cursors.remove(at: position).stream)
         }
         guard let first = state.open.first else { throw CallError(.streamLost) }

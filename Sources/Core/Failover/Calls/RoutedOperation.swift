@@ -33,6 +33,8 @@ package struct RoutedOperation {
     private var isRepeated = false
     /// The route whose request counts as the use of the key.
     private var original: Int?
+    /// The attempts that have ended at a deadline which was then extended. A late reply must not count for a new one.
+    private var expired: EndpointSet = EndpointSet()
     private var inferenceRepetitions: Int = 0
 
     /// An operation of which nothing is sent yet.
@@ -75,6 +77,8 @@ package struct RoutedOperation {
     package mutating func next(at now: Instant) -> Step {
         while true {
             if call.width == 0, let best = vote.best { return accept(best) }
+            if let route = expired.popFirst() { return .cancel(on: route) }
+            let inFlight: EndpointSet = call.inFlight
             switch router.next(&call, at: now) {
             // A session key may have been derived wrongly.
             case .send(let attempt, _): return .send(to: attempt.endpoint, isReopened: isRepeated)
@@ -83,6 +87,7 @@ package struct RoutedOperation {
             case .abandon(let attempt): return .cancel(on: attempt.endpoint)
             case .fail(let failure):
                 if let step = conclude(after: failure, at: now) { return step }
+                expired = inFlight.subtracting(call.inFlight)
             }
         }
     }

@@ -1,0 +1,116 @@
+import ClusterModel
+import Failover
+import OperationWire
+import Testing
+
+// The engine alone, with the calls that only nodes make. CallFailureTests runs it inside the provider.
+
+struct CallEngineTests {
+    enum Kind: CaseIterable { case routed, compared, sequential }
+
+    private static let failures: [Delivery] =
+        [
+            .deadlineExceeded, .tokenHostLost, .moduleUnavailable, .tokenNotFound, .pinUnavailable,
+            .credentialRejected, .returnValue, .busy, .notLoggedIn, .keyNotFound, .keyMismatch,
+            .mechanismMissing,
+        ].map { .failure(EndpointFailure($0, detail: "")) }
+        + [.lost, .notDelivered(isBusy: false), .reply(.overloadNotice(number: 1))] + crashes
+    private static let crashes: [Delivery] = [
+        .failure(EndpointFailure(.tokenHostLost, detail: "").asCrash), .reply(.crashNotice),
+    ]
+    private static let success = Delivery.reply(OperationReply(number: 1, returnValue: CKR.OK))
+
+    /// Runs a call on three HSMs. `reply` returns nil for one that is silent.
+    private func run(
+        _ retry: RetryRule, _ rule: ResultVote.Rule = .first, reply: (Int) -> Delivery?
+    ) throws -> (outcome: Result<CallResult, CallError>, asked: [Int]) {
+        let directory = Directory(
+            epoch: 1, clusterName: "", tokenLabel: "", tokenSerialNumber: "",
+            endpoints: ["a", "b", "c"].map { .init(name: $0, service: .inService, socketPath: $0) },
+            mechanisms: [], keys: [])
+        let table = RouteTable(directory, localNode: nil, seed: 0, processors: 8, after: nil)
+        table.update { _ in RouteCondition(isReady: true) }
+        var call = try Call(RouteRequirements(), in: table)
+        (call.retry, call.check.rule) = (retry, rule)
+        var (now, asked, inFlight) = (Instant.origin + .seconds(100), [Int](), [Int]())
+        var engine = CallEngine(call, in: table, at: now)
+        defer {
+            engine.finish(at: now)
+            #expect((0..<3).allSatisfy { table.router.outstanding(at: $0) == 0 })
+        }
+        while true {
+            switch engine.next(at: now) {
+            case .send(let route), .logIn(let route):
+                #expect(!inFlight.contains(route), "a route has one request at a time")
+                _ = engine.terms(for: nil, as: .operation, on: route, at: now)
+                asked.append(route)
+                inFlight.append(route)
+            case .wait(let until):
+                guard let route = inFlight.first(where: { reply($0) != nil }), let delivery = reply(route)
+                else {
+                    now = until
+                    continue
+                }
+                inFlight.removeAll { $0 == route }
+                now = now + .milliseconds(1)
+                switch engine.classify(delivery, to: .operation, on: route) {
+                case .success: engine.succeeded(.result(ResultDigest(of: [1])), on: route, at: now)
+                case let meaning: engine.record(meaning, to: .operation, on: route, at: now)
+                }
+            case .cancel(let route): inFlight.removeAll { $0 == route }
+            case .forgetKeys: break
+            case .verify: engine.admit()
+            case .complete(let result): return (.success(result), asked)
+            case .fail(let error): return (.failure(error), asked)
+            }
+        }
+    }
+
+    private func run(_ kind: Kind, reply: (Int) -> Delivery?) throws
+        -> (outcome: Result<CallResult, CallError>, asked: [Int])
+    {
+        try run(
+            kind == .sequential ? .oncePerRoute : .freely, kind == .compared ? .compared : .first,
+            reply: reply)
+    }
+
+    @Test(arguments: Kind.allCases) func aCallSurvivesAnyFailureOfOneHSM(kind: Kind) throws {
+        for failure in Self.failures {
+            for broken in 0..<3 {
+                let result = try run(kind) { $0 == broken ? failure : Self.success }.outcome.get()
+                #expect(result.route != broken)
+                #expect(result.confirmedBy.count == (kind == .compared ? 2 : 0), "\(failure)")
+            }
+            let outcome = try run(kind) { _ in failure }.outcome
+            #expect(throws: CallError.self) { try outcome.get() }
+        }
+    }
+
+    @Test(arguments: Kind.allCases) func aCallCrashesTwoTokenHostsAtMost(kind: Kind) throws {
+        for crash in Self.crashes {
+            let (outcome, asked) = try run(kind) { _ in crash }
+            #expect(throws: CallError(.crashedHosts)) { try outcome.get() }
+            #expect(asked.count == 2)
+        }
+    }
+
+    @Test func onlyARejectedComponentEndsASequenceEarly() throws {
+        #expect(
+            try run(.sequential) { _ in .failure(EndpointFailure(.componentRefused, detail: "")) }.asked == [
+                0
+            ])
+        #expect(
+            try run(.sequential) { _ in .failure(EndpointFailure(.invalidRequest, detail: "")) }.asked == [
+                0, 1, 2,
+            ])
+    }
+
+    @Test func theOnlyHSMRepeatsAStepBeforeItsInputIsBlamed() throws {
+        let inference = OperationReply(
+            number: 1, returnValue: CKR.ENCRYPTED_DATA_INVALID, body: .number(CKR.GENERAL_ERROR))
+        let (outcome, asked) = try run(.afterReplay(.low)) { $0 == 0 ? .reply(inference) : nil }
+        let error = #expect(throws: CallError.self) { try outcome.get() }
+        #expect(error?.failure == .invalidInput)
+        #expect(asked.count { $0 == 0 } == 3)
+    }
+}

@@ -1,4 +1,7 @@
-"""With the strictest result checks, no deterministic cipher, MAC or key wrap returns a corrupt HSM's result."""
+"""With the strictest result checks, no deterministic keyed mechanism returns a corrupt HSM's result.
+
+The exceptions are those of docs/operate/result-checks.md, such as key agreement and RSA PKCS #1 v1.5 decryption.
+"""
 
 import random
 
@@ -7,7 +10,7 @@ import pytest
 from e2e.pkcs11 import table
 from e2e.pkcs11.listed import PAYLOAD, PAYLOAD_VALUE, ROOM, Token
 from e2e.pkcs11.materials import SECRET_LENGTHS
-from e2e.pkcs11.recipes import mechanism, recipe
+from e2e.pkcs11.recipes import is_repeatable, mechanism, recipe
 from e2e.pkcs11.reference import enable_single_des
 from e2e.pkcs11.tokens import REJECTED, calls, matching
 from e2e.support.cluster import MODULES
@@ -16,6 +19,9 @@ from e2e.support.faults import corrupt
 from e2e.support.session import outcome
 
 pytestmark = pytest.mark.needs("token")
+
+READABLE = PAYLOAD | {"KEY_TYPE": "CKK_GENERIC_SECRET", "VALUE_LEN": 32, "SENSITIVE": False, "EXTRACTABLE": True}
+CORRUPTED = ["C_Encrypt", "C_Decrypt", "C_Sign", "C_WrapKey", "C_DeriveKey", "C_GetAttributeValue"]
 
 
 def strictest(cluster, configuration):
@@ -27,15 +33,36 @@ def computation(token, name, function):
     """Returns a function that makes the call, or None if its result is not one that HSMs must agree on."""
     kind, how, data = recipe(name).kind, mechanism(random.Random(name), name), PAYLOAD_VALUE
     is_deterministic = kind in SECRET_LENGTHS or name == "RSA_X_509" and function != "Sign"
-    if not is_deterministic or function not in ("Encrypt", "Decrypt", "Sign", "WrapKey"):
+    is_deterministic |= (name, function) == ("RSA_PKCS_OAEP", "Decrypt")
+    if not is_deterministic or f"C_{function}" not in CORRUPTED:
         return None
     public, private = token.pair_of(kind)
+    if function == "DeriveKey":
+        return lambda: token.get(token("C_DeriveKey", how, private, READABLE, Words()), "VALUE")
     if function == "WrapKey":
         inner = token("C_CreateObject", PAYLOAD | {"EXTRACTABLE": True, "VALUE": data}, Words())
         return lambda: token("C_WrapKey", how, public, inner, ROOM)
     if function == "Decrypt":
         data = token.run("Encrypt", how, public, data)
     return lambda: token.run(function, how, public if function == "Encrypt" else private, data)
+
+
+def signing(token, name, function):
+    """The same for a deterministic public key signature, which is verified instead of compared."""
+    kind, how = recipe(name).kind, mechanism(random.Random(name), name)
+    # Only signatures of token keys are verified, and SoftHSM cannot replicate an Edwards key.
+    if function != "Sign" or kind != "RSA" or not is_repeatable(name, function):
+        return None
+    private = token.pair_of(kind)[1]
+    return lambda: token.run("Sign", how, private, PAYLOAD_VALUE)
+
+
+def prepared(prepare, token, listed):
+    return {call: compute for call in sorted(listed) if (compute := prepare(token, *call.split()))}
+
+
+def undetected(work):
+    return [call for call, compute in work.items() if outcome(compute) != "DEVICE_ERROR"]
 
 
 @pytest.mark.short
@@ -48,12 +75,18 @@ def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
         token = Token(module, slot)
         assert token.login("cards") == OK
         listed = calls(table.listed(module, slot))
-        candidates = {call: computation(token, *call.split()) for call in listed - matching(REJECTED[hsm], listed)}
-        work = {call: compute for call, compute in sorted(candidates.items()) if compute}
+        listed -= matching(REJECTED[hsm], listed)
+        work = prepared(computation, token, listed)
+        signatures = prepared(signing, Token(module, slot, is_stored=True), listed)
+        assert "RSA_PKCS Sign" in signatures
         assert {"MD5_HMAC Sign", "AES_CBC Decrypt"} <= set(work)
         # Without a quorum, the corrupt HSM stays in service for all mechanisms.
         cluster.script("kill", "node", 2)
         right = {call: compute() for call, compute in work.items()}
-        with corrupt(cluster, "hsm-a", ["C_Encrypt", "C_Decrypt", "C_Sign", "C_WrapKey"]):
-            assert [call for call, compute in work.items() if outcome(compute) != "DEVICE_ERROR"] == []
+        with corrupt(cluster, "hsm-a", CORRUPTED):
+            assert undetected(work) == []
         assert {call: compute() for call, compute in work.items()} == right
+        assert {outcome(sign) for sign in signatures.values()} == {"OK"}
+        # With one correct HSM, a signature could avoid the corrupt one.
+        with corrupt(cluster, "hsm-a", ["C_Sign"]), corrupt(cluster, "hsm-b", ["C_Sign"]):
+            assert undetected(signatures) == []

@@ -59,8 +59,8 @@ final class DataStream {
     private static let collectedBytes = 256 << 20
 
     func begin() throws {
-        // No plaintext may be released before the tag of the whole message has been verified.
-        let isHeldBack = MechanismTable.row(UInt64(mechanism.type.rawValue))?.family == .aead
+        // Nothing of an authenticated message is given out before all of it is there: CKM_AES_GCM and CKM_AES_CCM.
+        let isHeldBack = mechanism.type.rawValue == CKM.AES_GCM || mechanism.type.rawValue == CKM.AES_CCM
         if function == .decrypt, isHeldBack { collected = [] }
         try session.session.begin(function, with: key, using: mechanism)
     }

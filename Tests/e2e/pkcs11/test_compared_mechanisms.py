@@ -14,13 +14,14 @@ from e2e.pkcs11.recipes import is_repeatable, mechanism, recipe
 from e2e.pkcs11.reference import enable_single_des
 from e2e.pkcs11.tokens import REJECTED, calls, matching
 from e2e.support.cluster import MODULES
-from e2e.support.cryptoki import OK, Words
+from e2e.support.cryptoki import OK, Mechanism, Words
 from e2e.support.faults import corrupt
 from e2e.support.session import outcome
 
 pytestmark = pytest.mark.needs("token")
 
 READABLE = PAYLOAD | {"KEY_TYPE": "CKK_GENERIC_SECRET", "VALUE_LEN": 32, "SENSITIVE": False, "EXTRACTABLE": True}
+ED25519 = bytes.fromhex("06032b6570")
 CORRUPTED = ["C_Encrypt", "C_Decrypt", "C_Sign", "C_WrapKey", "C_DeriveKey", "C_GetAttributeValue"]
 
 
@@ -50,10 +51,14 @@ def computation(token, name, function):
 def signing(token, name, function):
     """The same for a deterministic public key signature, which is verified instead of compared."""
     kind, how = recipe(name).kind, mechanism(random.Random(name), name)
-    # Only signatures of token keys are verified, and SoftHSM cannot replicate an Edwards key.
-    if function != "Sign" or kind != "RSA" or not is_repeatable(name, function):
+    if function != "Sign" or kind not in ("RSA", "EC_EDWARDS") or not is_repeatable(name, function):
         return None
-    private = token.pair_of(kind)[1]
+    if kind == "RSA":
+        private = token.pair_of(kind)[1]
+    else:
+        # SoftHSM cannot replicate an Edwards key, so it has to be generated on a single HSM.
+        halves = token.template("PUBLIC", kind) | {"EC_PARAMS": ED25519}, token.template("PRIVATE", kind)
+        private = token("C_GenerateKeyPair", Mechanism("EC_EDWARDS_KEY_PAIR_GEN"), *halves, Words(), Words())[1]
     return lambda: token.run("Sign", how, private, PAYLOAD_VALUE)
 
 
@@ -69,7 +74,7 @@ def undetected(work):
 @pytest.mark.parametrize("hsm", MODULES)
 def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
     cluster = new_cluster(hsm=hsm, nodes=2, endpoints=["hsm-a", "hsm-b"], key=False, faults=True, change=strictest)
-    slot = cluster.add_partition("cards")
+    slot = cluster.add_partition("cards", "--single-replica")
     cluster.settle()
     with cluster.module(nodes=[1]) as module:
         token = Token(module, slot)
@@ -79,6 +84,7 @@ def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
         work = prepared(computation, token, listed)
         signatures = prepared(signing, Token(module, slot, is_stored=True), listed)
         assert "RSA_PKCS Sign" in signatures
+        assert ("EDDSA Sign" in signatures) == ("EDDSA Sign" in listed)
         assert {"MD5_HMAC Sign", "AES_CBC Decrypt"} <= set(work)
         # Without a quorum, the corrupt HSM stays in service for all mechanisms.
         cluster.script("kill", "node", 2)

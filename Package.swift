@@ -272,12 +272,16 @@ add(
 add(
     to: "Tests/Support",
     .target(name: "Linearizability"),
+    // The provider in virtual time, with modelled token hosts.
+    .target(
+        name: "ProviderSimulator",
+        dependencies: ["CCryptoki", "ClusterModel", "Failover", "OperationWire", "PKCS11Provider"]),
     // Whole clusters in virtual time, with faulty networks, disks, processes and HSMs.
     .target(
         name: "ClusterSimulator",
         dependencies: [
             "ClusterModel", "WireFormat", "Raft", "Gossip", "KeyCatalog", "NodeCore", "Linearizability",
-            "Failover", "OperationWire",
+            "Failover", "OperationWire", "ProviderSimulator",
         ]),
     .executableTarget(name: "hsmcluster-simulator", dependencies: ["ClusterSimulator", arguments]),
     // What StorageTests kills at every write.
@@ -326,7 +330,7 @@ add(
     .testTarget(name: "ManagementModelTests", dependencies: ["ClusterModel", "ManagementModel"]),
     .testTarget(name: "OperationWireTests", dependencies: ["ClusterModel", "OperationWire"]),
     .testTarget(name: "DiversificationTests", dependencies: ["ClusterModel", "Diversification"]),
-    .testTarget(name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore"]))
+    .testTarget(name: "SimulationTests", dependencies: ["ClusterSimulator", "NodeCore", "ProviderSimulator"]))
 
 add(
     to: "Tests/Unit/Links",
@@ -453,6 +457,7 @@ let optimizedForSize: [String] = ["ClusterConfiguration", "ManagementModel", "hs
 // These run clusters for hours of virtual time. Optimizing other test code takes longer than running it.
 let optimizedTests: [String] = [
     "ClusterSimulator", "Linearizability", "hsmcluster-simulator", "FailoverTests", "GossipTests",
+    "ProviderSimulator",
 ]
 for target in package.targets where [.regular, .executable, .test].contains(target.type) {
     let path: String = target.path ?? ""

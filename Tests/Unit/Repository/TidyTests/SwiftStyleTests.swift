@@ -104,7 +104,7 @@ import Testing
 
     private var core: [TextFile] {
         SourceTree.swiftFiles.filter {
-            $0.path.hasPrefix("Sources/Core/") || $0.path.contains("/ClusterSimulator/")
+            $0.path.hasPrefix("Sources/Core/") || $0.path.contains("Simulator/")
         }
     }
 

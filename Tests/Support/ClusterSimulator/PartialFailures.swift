@@ -14,12 +14,19 @@ enum PartialFailure: String, CaseIterable {
     case slowHSM = "slow HSM"
     case pausedApplication = "paused application"
     case obsoleteNode = "obsolete node"
+
+    /// The share of calls that a flaky or slow HSM affects.
+    private static let affectedShare = 0.2
+
+    /// What an HSM with this failure does to one call.
+    func effectOnCall(_ dice: inout Dice) -> (fails: Bool, delay: VirtualTime) {
+        guard dice.chance(Self.affectedShare) else { return (false, 0) }
+        return self == .flakyHSM ? (true, 0) : (false, 600_000)
+    }
 }
 
 extension Simulation {
     private static let failureTime: VirtualTime = 12_000_000
-    /// The share of calls that a flaky or slow HSM affects.
-    private static let affectedShare = 0.2
 
     /// - Parameter whyNotDone: What the cluster still lacks for full health.
     func checkPartialFailures(_ core: [Int], until whyNotDone: () -> String?) {
@@ -30,7 +37,7 @@ extension Simulation {
             awaitRecovery(whyNotDone), let key = newestKey(in: checker.catalog),
             let spared = tokens.first(where: { $0.profile == nil && key.verifiedEndpoints.contains($0.name) })
         else { return }
-        let application = SimulatedProvider(nodes: voters, spared: spared.number, seed: options.seed)
+        let application = SimulatedProvider(in: self, nodes: voters, spared: spared.number)
         let failures = (0..<2).map { _ in partialDice.pick(PartialFailure.allCases) }
         // The leader is affected first.
         var intact =
@@ -40,13 +47,13 @@ extension Simulation {
         count("partial failures")
 
         let end = now + Self.failureTime
-        planUses(of: application, until: end)
         ask(
             .generate(.init(requestID: freshIdentifier(of: 2, nil), keyStore: nil, algorithm: .aes256)),
             of: intact[0], client: nil)
         if intact.count > voters.count / 2 {
-            expect(of: intact[0], by: end) { _ in .retryLogin(spared.number) }
+            expectInBackground(.retryLogin(spared.number), of: intact[0], by: end)
         }
+        application.useKeys(until: end)
         run(until: end + 3_000_000)
 
         note("the partial failures end")
@@ -70,14 +77,33 @@ extension Simulation {
             let others = tokens.indices.filter { $0 != application.spared }
             if !others.isEmpty { tokens[partialDice.pick(others)].degradation = failure }
         case .pausedApplication:
-            plan(after: partialDice.between(1_000_000, 5_000_000), "application pause") { simulation in
-                application.pause(at: simulation.now, for: 3_000_000)
-            }
+            application.pauses.append((partialDice.between(1_000_000, 5_000_000), 3_000_000))
         case .obsoleteNode:
             let number = intact.removeLast()
             crash(number, restartAfter: nil)
             application.obsolete.append(number)
         }
+    }
+
+    /// Like `expect`, but as planned events, because the application's calls block meanwhile.
+    private func expectInBackground(_ kind: ClientOperation.Kind, of number: Int, by end: VirtualTime) {
+        let position = operations.count
+        ask(kind, of: number, client: nil)
+        func check(_ simulation: Simulation) {
+            let operation = simulation.operations[position]
+            if case .done = operation.reply { return }
+            let pause: VirtualTime = operation.returnedAt == nil ? 0 : 500_000
+            guard simulation.now + pause < end else {
+                let reply = operation.reply?.brief ?? "nothing"
+                return simulation.fail("liveness: node \(number + 1) answered \(kind.brief) with \(reply)")
+            }
+            guard pause > 0 else { return simulation.plan(after: 50_000, "expectation", check) }
+            simulation.plan(after: pause, "expectation") {
+                $0.operatorLooks()
+                $0.expectInBackground(kind, of: number, by: end)
+            }
+        }
+        check(self)
     }
 
     private func awaitRecovery(_ whyNotDone: () -> String?) -> Bool {
@@ -95,10 +121,7 @@ extension Simulation {
 
     /// What a degraded HSM does to one call.
     func degradation(of endpoint: Int) -> (fails: Bool, delay: VirtualTime) {
-        guard let kind = tokens[endpoint].degradation, partialDice.chance(Self.affectedShare) else {
-            return (false, 0)
-        }
-        return kind == .flakyHSM ? (true, 0) : (false, 600_000)
+        tokens[endpoint].degradation?.effectOnCall(&partialDice) ?? (false, 0)
     }
 
     /// The newest usable key on the HSMs; with `endpoint`, the newest that this one has.

@@ -90,6 +90,17 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// An untried PIN is tried by every node, without the cluster's permission.
     case loginWithoutClaim = "login-without-claim"
 
+    // MARK: The provider
+
+    /// A password that a token host has rejected is sent to it again in the same call.
+    case passwordResent = "password-resent"
+    /// The handle of a session key is kept after its token host has lost the key.
+    case staleSessionKey = "stale-session-key"
+    /// A stream is used again after the reply to one of its steps was lost.
+    case pieceRepeated = "piece-repeated"
+    /// The first of two differing results is returned.
+    case disputeAccepted = "dispute-accepted"
+
     // MARK: Storage and surroundings; any build can plant these
 
     /// Entries that should be written are thrown away now and then, yet reported as durable.
@@ -121,7 +132,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// The order to destroy an orphan hits every object with its label.
     case destroyedByLabel = "destroyed-by-label"
 
-    /// Whether it stands in the nodes' own code.
+    /// Whether it is a hook in the code of the nodes or the provider.
     package var isInNodes: Bool {
         switch self {
         case .droppedWrite, .lostHardState, .lostVote, .earlySend, .ignoredTruncation, .rowsWithoutIndex,

@@ -3,142 +3,111 @@ import Failover
 import KeyCatalog
 import NodeCore
 import OperationWire
+import ProviderSimulator
 
-// A remote application with a link to every node. The choice of directory and route, hedging and failover are the
-// production code. Links, token hosts and the provider's clock, which leaves out pauses, are models.
+// A remote application with a link to every node, which runs the shipped provider. The simulated nodes decide which
+// master key it uses, and which HSMs and routes it has. Links and token hosts are the models of ProviderSimulator.
 
-final class SimulatedProvider {
+final class SimulatedProvider: ModelCluster {
     /// An HSM that is not degraded.
     let spared: Int
     /// Nodes that have returned with the state of an earlier lineage: a longer log, and none of today's keys.
     var obsolete: [Int] = []
-    fileprivate let nodes: [Int]
-    fileprivate let seed: UInt64
-    fileprivate var table: RouteTable?
-    fileprivate var pausedUntil: VirtualTime = 0
-    private var pausedTime: VirtualTime = 0
+    /// When the application is paused, counted from its start.
+    var pauses: [(delay: VirtualTime, length: VirtualTime)] = []
+    private(set) var layout: ClusterLayout
 
-    init(nodes: [Int], spared: Int, seed: UInt64) {
-        self.nodes = nodes
+    private let simulation: Simulation
+    private var key: OperationID?
+    /// Separate, so that the number of the provider's requests does not change what happens to the nodes.
+    private var dice: Dice
+
+    init(in simulation: Simulation, nodes: [Int], spared: Int) {
+        self.simulation = simulation
         self.spared = spared
-        self.seed = seed
+        layout = ClusterLayout(nodes: nodes, hsmCount: simulation.tokens.count)
+        dice = Dice(seed: simulation.options.seed &* 0xA076_1D64_78BD_642F &+ 40)
     }
 
-    func pause(at now: VirtualTime, for length: VirtualTime) {
-        pausedUntil = max(pausedUntil, now) + length
-        pausedTime += length
+    /// Makes calls, none of which may fail. The simulation runs while the application waits.
+    func useKeys(until end: VirtualTime) {
+        let application = ModelApplication(
+            in: self, at: simulation.now, seed: dice.next(), latency: 1_000...30_000,
+            planted: simulation.planted,
+            trace: simulation.providerTrace)
+        for pause in pauses { application.pause(after: pause.delay, for: pause.length) }
+        let withMasterKey = Scenario.short.filter(\.usesMasterKey)
+        while true {
+            application.sleep(150_000)
+            guard simulation.violation == nil, simulation.now < end else { return }
+            guard readDirectory() else {
+                return simulation.fail("availability: the application's directory has no key")
+            }
+            if dice.chance(0.2) { application.restartRandomTokenHost() }
+            application.run(dice.pick(dice.chance(0.6) ? withMasterKey : Scenario.short))
+            simulation.count("key used during partial failures")
+            simulation.record(application.monitor, as: "availability")
+        }
     }
 
-    /// Valid while the application is not paused.
-    fileprivate func clock(_ now: VirtualTime) -> Instant { Instant(nanoseconds: (now - pausedTime) * 1_000) }
-}
+    /// Takes the newest key and the HSMs in service from the node whose directory is the newest.
+    private func readDirectory() -> Bool {
+        let tokens = simulation.tokens
+        guard let publisher = layout.nodes.max(by: { directory(of: $0).precedes(directory(of: $1)) }),
+            let catalog = simulation.nodes[publisher].node?.catalog,
+            let newest = simulation.newestKey(in: catalog, on: tokens[spared].name)
+        else { return false }
+        if newest.operation != key { (key, layout.masterKey) = (newest.operation, layout.masterKey + 1) }
+        layout.isInService = tokens.map { catalog.endpoints[$0.name]?.isInService ?? false }
+        layout.holders = tokens.indices.filter { newest.verifiedEndpoints.contains(tokens[$0].name) }
+        return true
+    }
 
-/// One use of a key. A flight is the time at which its reply arrives, and the reply.
-private final class KeyUse {
-    let key: ManagedKey
-    let table: RouteTable
-    var operation: RoutedOperation<(arrival: VirtualTime, outcome: AttemptOutcome)>
+    /// The part of a node's directory that shows its age.
+    private func directory(of number: Int) -> Directory {
+        let isObsolete = obsolete.contains(number)
+        let applied =
+            isObsolete
+            ? simulation.checker.applied.rawValue + 100 : simulation.nodes[number].node?.appliedIndex.rawValue
+        var directory = Directory(
+            epoch: Directory.epoch(after: 0, applied: applied ?? 0), clusterName: "simulated", tokenLabel: "",
+            tokenSerialNumber: "", endpoints: [], mechanisms: [], keys: [])
+        directory.topology = RouteTopology(publisher: UInt64(number), nodes: [], lineage: isObsolete ? 0 : 1)
+        return directory
+    }
 
-    init(_ key: ManagedKey, _ table: RouteTable, _ call: RoutedCall) {
-        self.key = key
-        self.table = table
-        operation = RoutedOperation(call, by: table.router)
+    // MARK: ModelCluster
+
+    func run(until time: VirtualTime) { simulation.run(until: time) }
+
+    func condition(of host: HostAddress) -> RouteCondition? {
+        let node = simulation.nodes[host.node]
+        guard let health = node.node?.health else { return nil }
+        return RouteCondition(
+            isReady: node.hosts[host.hsm].isLoggedIn, distance: health == .healthy ? .direct : .lastResort)
+    }
+
+    func knowsMasterKey(node: Int) -> Bool {
+        key.flatMap { simulation.nodes[node].node?.catalog.keys[$0]?.state } == .usable
+    }
+
+    func degradation(of hsm: Int) -> (fails: Bool, delay: VirtualTime) {
+        simulation.tokens[hsm].degradation?.effectOnCall(&dice) ?? (false, 0)
     }
 }
 
 extension Simulation {
-    func planUses(of application: SimulatedProvider, until end: VirtualTime) {
-        plan(after: max(200_000, application.pausedUntil - now), "use") { simulation in
-            guard simulation.now < end else { return }
-            if simulation.now >= application.pausedUntil { simulation.beginUse(by: application) }
-            simulation.planUses(of: application, until: end)
-        }
+    /// Failures of the data path do not involve the nodes, so these calls have their own cluster and their own time.
+    func checkProviderFailover() {
+        let monitor = ModelApplication.runRandomFailures(
+            seed: options.seed, planted: planted, trace: providerTrace, count: count)
+        record(monitor, as: "provider")
     }
 
-    private func directory(of number: Int, _ application: SimulatedProvider) -> Directory {
-        let isObsolete = application.obsolete.contains(number)
-        let applied = isObsolete ? checker.applied.rawValue + 100 : nodes[number].node?.appliedIndex.rawValue
-        let endpoints = tokens.map { token in
-            let isInService = nodes[number].node?.catalog.endpoints[token.name]?.isInService ?? true
-            return Directory.Endpoint(
-                name: token.name.rawValue, service: isInService ? .inService : .out, socketPath: "")
-        }
-        var directory = Directory(
-            epoch: Directory.epoch(after: 0, applied: applied ?? 0), clusterName: "simulated", tokenLabel: "",
-            tokenSerialNumber: "", endpoints: endpoints, mechanisms: [], keys: [])
-        directory.topology = RouteTopology(
-            publisher: UInt64(number),
-            nodes: application.nodes.map { .init(id: UInt64($0), endpoints: endpoints.map(\.name)) },
-            lineage: isObsolete ? 0 : 1)
-        return directory
-    }
+    fileprivate var providerTrace: ((String) -> Void)? { options.isTracing ? { self.note($0) } : nil }
 
-    private func beginUse(by application: SimulatedProvider) {
-        let directories = application.nodes.map { directory(of: $0, application) }
-        guard let newest = directories.max(by: { $0.precedes($1) }),
-            let publisher = newest.topology?.publisher,
-            let catalog = nodes[Int(publisher)].node?.catalog,
-            let key = newestKey(in: catalog, on: tokens[application.spared].name)
-        else { return fail("availability: the application's directory has no key") }
-        let table = RouteTable(
-            newest, localNode: nil, seed: application.seed, processors: 2, after: application.table)
-        application.table = table
-        var eligible = EndpointSet()
-        for token in tokens where key.verifiedEndpoints.contains(token.name) {
-            eligible = eligible.union(table.routes(to: UInt32(token.number)))
-        }
-        let time = application.clock(now)
-        while let route = table.router.takeProbe(at: time) {
-            table.router.probed(route, succeededIn: 1_000_000, at: time)
-        }
-        advance(KeyUse(key, table, table.router.begin(eligible: eligible, at: time)), application)
-    }
-
-    private func advance(_ use: KeyUse, _ application: SimulatedProvider) {
-        guard now >= application.pausedUntil else {
-            return plan(after: application.pausedUntil - now, "use") { $0.advance(use, application) }
-        }
-        let time = application.clock(now)
-        use.table.update { condition(of: use.table.routes[$0]) }
-        while let position = use.operation.flights.firstIndex(where: { $0.flight.arrival <= now }) {
-            let (route, flight) = use.operation.land(position)
-            use.operation.ended(on: route, flight.outcome, at: time)
-            guard case .success = flight.outcome else { continue }
-            _ = use.operation.finish(at: time)
-            return count("key used during partial failures")
-        }
-        while true {
-            switch use.operation.next(at: time) {
-            case .send(let route, _):
-                use.operation.sent(reply(to: use.key, on: use.table.routes[route]), to: route)
-            case .letGo, .accept: continue
-            case .fail(let failure): return fail("availability: a use of \(use.key.label) failed: \(failure)")
-            case .wait(let until):
-                let delays =
-                    use.operation.flights.map { $0.flight.arrival - now } + [
-                        (until - time).wholeNanoseconds / 1_000
-                    ]
-                return plan(after: max(1, delays.min() ?? 1), "use") { $0.advance(use, application) }
-            }
-        }
-    }
-
-    private func condition(of route: RouteTable.Route) -> RouteCondition {
-        let node = nodes[Int(route.name.node ?? 0)]
-        return RouteCondition(
-            isReady: node.node != nil && node.hosts[route.endpoint].isLoggedIn,
-            distance: node.node?.health == .healthy ? .direct : .lastResort)
-    }
-
-    private func reply(to key: ManagedKey, on route: RouteTable.Route) -> (
-        arrival: VirtualTime, outcome: AttemptOutcome
-    ) {
-        let soon = now + partialDice.between(1_000, 30_000)
-        guard let node = nodes[Int(route.name.node ?? 0)].node else { return (soon, .notDelivered) }
-        // A token host refuses a key that its node does not know yet.
-        guard node.catalog.keys[key.operation]?.state == .usable else { return (soon, .unsuitable) }
-        let (fails, delay) = degradation(of: route.endpoint)
-        let error = Classification(returnValue: UInt(CKR.DEVICE_ERROR), failureClass: .ambiguous)
-        return (soon + delay, fails ? .failure(error) : .success)
+    fileprivate func record(_ monitor: CallMonitor, as topic: String) {
+        mix(monitor.traceHash)
+        if let violation = monitor.violation { fail("\(topic): \(violation)") }
     }
 }

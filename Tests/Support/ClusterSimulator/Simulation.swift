@@ -170,6 +170,7 @@ package final class Simulation {
         if violation == nil { judgeHistory() }
         if violation == nil { judgeDefiniteErrors() }
         if violation == nil { endWithRestore() }
+        if violation == nil { checkProviderFailover() }
         return SimulationReport(
             seed: options.seed, violation: violation, traceHash: traceHash,
             virtualTime: .microseconds(now), happenings: happenings, coverage: coverage,

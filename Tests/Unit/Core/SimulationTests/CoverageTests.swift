@@ -54,7 +54,8 @@ import Testing
             "start finishes an installation", "transfer: done", "operator corrects PIN", "orphan",
             "read: catalog", "retry login: done", "single routes", "disk rolled back",
             "move key: done", "delete key: done", "undelete key: done", "handles renumbered",
-            "stale handle read", "key used during partial failures",
+            "stale handle read", "key used during partial failures", "provider call: sessionKeyStream",
+            "provider failure: wrongResults",
         ]
         #expect(wanted.filter { coverage[$0] == nil } == [])
     }

@@ -51,8 +51,8 @@ package enum Scenario: CaseIterable, Sendable {
         case .keptKey: 5
         // Four pieces and the end.
         case .longInput: 5
-        // The list is read for the session's view, and again for the search.
-        case .objectList: 2
+        // The list is read for the search, and for the session's view before and after it.
+        case .objectList: 3
         // The last batch and the end.
         case .invalidStream, .unkeptStream: 2
         // The same, and a duplicate or a trial on the second HSM.

@@ -88,7 +88,7 @@ struct Expectation {
             return hsmCount == 1 ? symptoms(of: failure.kind) : []
         case .wrongResults, .restartWithWrongResults:
             if hsmCount > 1, scenario == .unpadding { return [] }
-            // A third HSM decides a dispute, except that a stream fails at the first difference.
+            // A third HSM decides a dispute, except for streams that hold back different amounts.
             if hsmCount > 1, scenario == .verification || scenario.usesMasterKey && !scenario.isComparedStream
             {
                 return hsmCount == 2 ? [.deviceError] : []

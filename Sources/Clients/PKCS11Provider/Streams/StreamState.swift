@@ -2,8 +2,8 @@ internal import ClusterModel
 internal import Failover
 internal import OperationWire
 
-// A multi-part operation runs as a stream on one token host, or on two if it is compared. HSMs differ in how much output
-// they hold back until the next step, so each stream's output is matched against what the application has received.
+// A multi-part operation runs as a stream on one token host, or on two if it is compared. HSMs differ in how much
+// output they hold back until the next step, so each stream's output is matched against what has been released.
 
 /// One step of a multi-part operation.
 enum StreamStep {

@@ -1,6 +1,6 @@
 import ClusterModel
 
-// A change whose reply was lost may still be applied. The error of another route must then not claim that it has failed.
+// A change whose reply was lost may still be applied. The error of another route must not claim that it has failed.
 
 /// What is known about the change that a call asks for.
 struct ChangeState {

@@ -49,11 +49,31 @@ struct ActiveOperation {
     var sources: [KeySource] { (key.map { [$0] } ?? []) + mechanism.sources }
 }
 
+/// At most one for each function. There is rarely more than one, so a search costs less than hashing.
+struct ActiveOperations {
+    private(set) var all: [ActiveOperation] = []
+
+    subscript(function: DataFunction) -> ActiveOperation? {
+        get { position(of: function).map { all[$0] } }
+        set {
+            remove(function)
+            if let newValue { all.append(newValue) }
+        }
+    }
+
+    @discardableResult mutating func remove(_ function: DataFunction) -> ActiveOperation? {
+        position(of: function).map { all.remove(at: $0) }
+    }
+
+    private func position(of function: DataFunction) -> Int? {
+        all.indices.first { all[$0].function == function }
+    }
+}
+
 /// What a session's lock protects.
 struct SessionState {
     var search: Search?
-    /// By function; at most one of each.
-    var operations: [DataFunction: ActiveOperation] = [:]
+    var operations: ActiveOperations = ActiveOperations()
     /// The last unusual initialization that an HSM accepted. Repeating it needs no round trip.
     var acceptedInit: InitArguments?
     /// The view used last and its epoch.

@@ -213,10 +213,12 @@ struct CallDriver<Plan: CallPlan> {
         _ reply: OperationReply, to request: Request, of plan: inout Plan, at now: Instant
     ) {
         let route: Int = request.route
+        // A closure over `self` would copy the engine.
+        let (keyUse, keys): (KeyUse?, [KeySource]) = (keyUse, call.keys)
         var meaning: ReplyClass = engine.classify(.reply(reply), to: request.kind, on: route) { reply in
             switch request.kind {
             case .sessionKey: request.key?.localRejection(in: reply)
-            case .operation, .streamBegin: keyUse?.localRejection(in: reply, with: call.keys)
+            case .operation, .streamBegin: keyUse?.localRejection(in: reply, with: keys)
             default: nil
             }
         }

@@ -134,7 +134,7 @@ extension Library {
         _ session: Session, _ pin: UnsafeBufferPointer<UInt8>
     ) throws(Refusal) {
         try session.with { state throws(Refusal) in
-            let waiting = state.operations.filter { $0.value.lacksLogin }.map { $0.key }
+            let waiting = state.operations.all.filter { $0.lacksLogin }.map { $0.function }
             guard !waiting.isEmpty else { throw .operationMissing }
             var given = self.credential(pin)
             defer { given?.password.wipe() }

@@ -131,7 +131,7 @@ extension Library {
 
 extension Session {
     func hasOperation() throws(Refusal) -> Bool {
-        try with { state throws(Refusal) in !state.operations.isEmpty }
+        try with { state throws(Refusal) in !state.operations.all.isEmpty }
     }
 
     /// Checks that operations are under way.

@@ -69,7 +69,7 @@ extension Library {
     /// Gives an operation up, if there is one.
     func cancel(_ function: DataFunction, _ session: Session) throws(Refusal) {
         try session.with { state throws(Refusal) in
-            guard let operation = state.operations.removeValue(forKey: function) else { return }
+            guard let operation = state.operations.remove(function) else { return }
             self.abandon(operation, session)
         }
     }
@@ -393,20 +393,23 @@ extension Library {
         into output: UnsafeMutablePointer<UInt8>?, length: UnsafeMutablePointer<CK_ULONG>, ends: Bool
     ) throws(Refusal) {
         let function = operation.function
-        state.operations[function] = operation
+        var isOver: Bool = false
+        defer {
+            if isOver { state.operations.remove(function) } else { state.operations[function] = operation }
+        }
         try handOut(operation.pending?.output ?? [], into: output, length: length)
         guard output != nil else { return }
         operation.mechanism.deliver(operation.pending?.parameterOutputs ?? [])
         if operation.function == .decrypt { operation.pending?.output.wipe() }
         operation.pending = nil
-        state.operations[function] = ends ? nil : operation
+        isOver = ends
     }
 
     /// Ends an operation that failed.
     private func end(
         _ function: DataFunction, _ state: inout SessionState, _ refusal: Refusal, _ session: Session? = nil
     ) -> Refusal {
-        if let operation = state.operations.removeValue(forKey: function), let session {
+        if let operation = state.operations.remove(function), let session {
             abandon(operation, session)
         }
         return refusal

@@ -281,5 +281,9 @@ def test_a_stream_that_finds_both_hsms_busy_does_not_go_on_unchecked(cluster):
         key = create(session)
         for hsm in HSMS:
             cluster.order(hsm, "C_EncryptUpdate busy once")
-        assert outcome(in_parts, session, key) == "DEVICE_ERROR"
+        before = {hsm: cluster.calls(hsm).count("C_EncryptFinal") for hsm in HSMS}
         assert in_parts(session, key) == software_encrypt(VALUE)
+        assert all(cluster.calls(hsm).count("C_EncryptFinal") > before[hsm] for hsm in HSMS)
+        cluster.order("hsm-a", "C_EncryptUpdate busy once")
+        cluster.order("hsm-b", "C_EncryptUpdate busy")
+        assert outcome(in_parts, session, key) == "DEVICE_ERROR"

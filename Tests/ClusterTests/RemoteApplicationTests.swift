@@ -65,7 +65,8 @@ extension ClusterScenarios {
                     }
                 }
                 try await cluster.whileDeriving(threads: 4) {
-                    let node = try await servingNode(among: [1, 2, 3])
+                    // A slow login also reaches nodes that the application does not use, and would not return to.
+                    let node = try await cluster.busiestNode()
                     try await cluster.kill("node", "\(node)")
                     try await cluster.awaitOperations(20)
                     #expect(try await servingNode(among: [1, 2, 3]) != node)
@@ -83,5 +84,28 @@ extension ClusterScenarios {
                 }
             }
         }
+    }
+}
+
+extension LocalCluster {
+    /// The node that has received the most requests of the remote application.
+    fileprivate func busiestNode() async throws -> Int {
+        struct Application: Decodable {
+            var requests: Int
+            var remote: String?
+        }
+        struct Host: Decodable { var applications: [Application] }
+        var busiest = (requests: 0, node: 1)
+        for node in 1...3 {
+            let run = folder(ofNode: node).appending(path: "run").path
+            let sessions = try await use(["sessions", "--run-directory", run, "--output", "json"])
+            let requests = try JSONDecoder().decode([Host].self, from: Data(sessions.output.utf8))
+                .flatMap(\.applications).filter { $0.remote?.hasPrefix("client application") == true }.reduce(
+                    0
+                ) { $0 + $1.requests }
+            if requests > busiest.requests { busiest = (requests, node) }
+        }
+        #expect(busiest.requests > 0)
+        return busiest.node
     }
 }

@@ -22,16 +22,17 @@ extension Library {
         let replaced = [CKA.VALUE, CKA.PRIVATE, CKA.sealedValue]
         let value = attributes.value(CKA.VALUE) ?? []
         let end: Instant = clock.now() + CallLimits.change
-        while true {
-            do throws(Refusal) {
-                let done = try perform(ProviderCall(session: session, view: view)) { _ in .sealData(value) }
-                guard case .bytes(let sealed) = done.reply.body else { throw .device }
+        while clock.now() < end {
+            let done = try perform(ProviderCall(session: session, view: view)) { _ in .sealData(value) }
+            if case .bytes(let sealed) = done.reply.body {
                 try confirm(sealed: sealed, on: done.route, session: session, in: view)
                 return attributes.filter { !replaced.contains($0.type) }
                     + [ObjectAttribute(CKA.sealedValue, sealed)]
-            } catch { guard error.failure == .deferred, clock.now() < end else { throw error } }
+            }
+            // The cluster is generating its storage key.
             clock.sleep(nanoseconds: CallLimits.pollPause.upperBound.wholeNanoseconds)
         }
+        throw .device
     }
 
     /// Has a second HSM open a sealed value, if one is reachable. Nobody could read what a faulty HSM has sealed.

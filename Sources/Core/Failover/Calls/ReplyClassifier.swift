@@ -54,7 +54,7 @@ package enum RequestKind: Hashable, Sendable {
             case .streamEnd: .streamStep(isEnd: true)
             case .objects: .change(hasValue: false)
             case .keep: .change(hasValue: true)
-            case .generatePackaged(_, mayDefer: true), .sealData: .deferrable
+            case .generatePackaged(_, mayDefer: true): .deferrable
             case .reportResult: .proof
             default: .operation
             }

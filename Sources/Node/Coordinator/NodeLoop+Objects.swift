@@ -84,7 +84,13 @@ extension NodeLoop {
                         returnValue: CKR.DEVICE_ERROR,
                         reason: "the storage key was not wrapped"))
             }
-            self.queue.async { _ = self.ask(request, fresh: operation) { done(ObjectOutcome($0)) } }
+            self.queue.async {
+                _ = self.ask(request, fresh: operation) { reply in
+                    // The key of another token host has reached the log first, and serves this one too.
+                    if case .refused(.catalog(.requestConflict)) = reply { return done(.pending) }
+                    done(ObjectOutcome(reply))
+                }
+            }
         }
     }
 

@@ -72,7 +72,7 @@ extension KeyCustody {
 
     private func hasSource(_ key: ManagedKey) -> Bool {
         key.sealed != nil || key.adopted != nil || key.sources.contains { known.canGiveCopies($0) }
-            || imports[key.requestID] != nil
+            || imports[ImportID(key)] != nil
             || key.verifiedEndpoints.contains { !catalog.otherPaths(of: $0).isEmpty }
     }
 

@@ -21,7 +21,7 @@ extension KeyCustody {
         for copyKey in copies.keys.filter(isFinished) {
             copies[copyKey] = nil
             if let key = catalog.keys[copyKey.operation], key.state != .pending, !needsPackages(key) {
-                imports[key.requestID] = nil
+                imports[ImportID(key)] = nil
             }
         }
     }

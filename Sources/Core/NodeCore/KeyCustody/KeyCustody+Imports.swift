@@ -9,7 +9,7 @@ import KeyCatalog
 extension KeyCustody {
     mutating func startImport(_ request: ClientRequest.ImportKey, _ asking: Asking) {
         if let key = catalog.keyAwaitingImport(request.algorithm, checkValue: request.keyCheckValue) {
-            imports[key.requestID] = HeldImport(request: request, arrivedAt: moment.now)
+            imports[ImportID(key)] = HeldImport(request: request, arrivedAt: moment.now)
             return awaitKey(key, for: asking.ticket)
         }
         guard hold(request, for: asking.ticket) else { return }
@@ -48,7 +48,7 @@ extension KeyCustody {
             let objection = others.objection(
                 toImporting: request.algorithm, checkValue: checkValue, requestID: request.requestID)
         else { return startGeneration(request, importedCheckValue: checkValue, asking) }
-        imports[request.requestID] = nil
+        imports[ImportID(request: request.requestID, checkValue: checkValue)] = nil
         answer(asking.ticket, .refused(.catalog(.outOfBounds(objection))))
     }
 
@@ -56,7 +56,7 @@ extension KeyCustody {
     private mutating func hold(_ request: ClientRequest.ImportKey, for ticket: Ticket) -> Bool {
         let now = moment.now
         for (id, held) in imports where now - held.arrivedAt > settings.requestDeadline {
-            guard let key = catalog.key(ofRequest: id),
+            guard let key = catalog.key(ofRequest: id.request), ImportID(key) == id,
                 key.state == .pending || needsPackages(key) && imports.count < settings.pendingRequests / 2
             else {
                 imports[id] = nil
@@ -69,7 +69,8 @@ extension KeyCustody {
         }
         let key = catalog.key(ofRequest: request.requestID)
         if key.map({ $0.importedCheckValue == request.keyCheckValue && $0.state == .pending }) ?? true {
-            imports[request.requestID] = HeldImport(request: request, arrivedAt: now)
+            let id: ImportID = ImportID(request: request.requestID, checkValue: request.keyCheckValue)
+            imports[id] = HeldImport(request: request, arrivedAt: now)
         }
         return true
     }
@@ -82,10 +83,8 @@ extension KeyCustody {
 
     /// The key of an import for this endpoint; nil when there is none.
     func package(of key: ManagedKey, for endpoint: EndpointName) -> WrappedKey? {
-        guard let request = imports[key.requestID]?.request,
-            request.keyCheckValue == key.importedCheckValue ?? key.generated?.proof.keyCheckValue
-        else { return nil }
-        return request.packages.first { $0.endpoint == endpoint && !$0.key.isUndeliverable }?.key
+        imports[ImportID(key)]?.request.packages.first { $0.endpoint == endpoint && !$0.key.isUndeliverable }?
+            .key
     }
 
     /// Whether an attempt on this endpoint can be made now.
@@ -117,9 +116,23 @@ extension KeyCustody {
     /// Why an import cannot go on, if it waits for its key.
     func missingImport(_ key: ManagedKey) -> String? {
         guard key.importedCheckValue != nil, key.adopted == nil, key.generated == nil,
-            imports[key.requestID] == nil
+            imports[ImportID(key)] == nil
         else { return nil }
         return "the leader changed, and the components were not submitted again"
+    }
+}
+
+/// Different keys can arrive under one request ID. The leader keeps each of them, because only the log decides which
+/// one is imported.
+struct ImportID: Hashable, Sendable {
+    var request: RequestID
+    var checkValue: String?
+}
+
+extension ImportID {
+    init(_ key: ManagedKey) {
+        self.init(
+            request: key.requestID, checkValue: key.importedCheckValue ?? key.generated?.proof.keyCheckValue)
     }
 }
 

@@ -207,7 +207,7 @@ extension KeyCustody {
 
     mutating func keyFinished(_ key: ManagedKey) {
         works[key.operation] = nil
-        if !needsPackages(key) { imports[key.requestID] = nil }
+        if !needsPackages(key) { imports[ImportID(key)] = nil }
         for ticket in waiters.removeValue(forKey: key.operation) ?? [] { awaitKey(key, for: ticket) }
     }
 }

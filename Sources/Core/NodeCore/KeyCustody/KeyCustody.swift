@@ -42,7 +42,7 @@ struct KeyCustody: Sendable {
     /// Generate requests that wait for scans before a number is given out.
     var waiting: [WaitingGeneration] = []
     /// The wrapped keys of imports that are not finished, by request.
-    var imports: [RequestID: HeldImport] = [:]
+    var imports: [ImportID: HeldImport] = [:]
     /// Who waits for the end of a key.
     var waiters: [OperationID: [Ticket]] = [:]
     /// The filling of key stores, by name.

@@ -83,6 +83,18 @@ private let secret: UInt64 = 123_456
         #expect(catalog?.keys.count == 1 && catalog?.activeMasterKey == nil)
     }
 
+    @Test func aSecondKeyUnderTheSameRequestIDDoesNotDisplaceTheFirst() throws {
+        let cluster = TestCluster.ready()
+        cluster.checkValueOf = { _ in "123579" }
+        let leader = try #require(cluster.leader)
+        let first = cluster.ask(.importKey(request(secret, value: value)), of: leader)
+        let other = request(secret + 1, value: "ABCDEF")
+        let second = cluster.ask(.importKey(other), of: leader)
+        #expect(try key(cluster.reply(first, of: leader)).state == .usable)
+        #expect(cluster.reply(second, of: leader) == .refused(.catalog(.requestConflict(other.requestID))))
+        #expect(Set(cluster.tokens.values.flatMap { $0.objects.values.map(\.secret) }) == [secret])
+    }
+
     @Test func aKeyWithAnotherCheckValueIsNeverUsed() throws {
         let cluster = TestCluster.ready()
         cluster.checkValueOf = { _ in "000000" }

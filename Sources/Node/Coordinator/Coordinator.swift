@@ -148,7 +148,8 @@ package final class Coordinator: Sendable {
         let handle = NodeHandle(
             configuration: configuration, loop: loop,
             calls: EndpointCalls(
-                loop: loop, rings: ownRings, gateway: gateway, activity: activity, logger: logger),
+                loop: loop, keys: publisher.board, rings: ownRings, gateway: gateway, activity: activity,
+                logger: logger),
             keyBoard: publisher.board, activity: activity, logger: logger,
             clientCertificates: clientCertificates, validity: { transport.validity })
         cards = ClusterCards(handle: handle)

@@ -5,8 +5,25 @@ import Logging
 import NodeCore
 import OperationWire
 
-// Every request to a token host's socket passes through here, and is judged by this node's catalog. The sender may be
-// ahead of that catalog, so the leader is consulted before a request is rejected.
+// Every use of a key by a node is authorized here. A request to a token host's socket is judged by this node's catalog.
+// The sender may be ahead of that catalog, so the leader is consulted before a request is rejected.
+
+extension KeyBoard {
+    /// Judges an operation for the data path, where the token host sees the node instead of its client. The token host
+    /// applies the restrictions that are the same for all callers, such as CKA_ALLOWED_MECHANISMS.
+    func denial(of operation: OperationWire.Operation, with key: Directory.Key, by caller: KeyCaller)
+        -> KeyDenial?
+    {
+        let uses: [(type: UInt64, flag: Directory.Key.Flags)] = [
+            (CKA.SIGN, .sign), (CKA.VERIFY, .verify), (CKA.DERIVE, .derive), (CKA.ENCRYPT, .encrypt),
+        ]
+        let rules: KeyRules = KeyRules(
+            key.number < ApplicationObjectLimits.firstNumber ? .master : .application,
+            uses.map { ObjectAttribute($0.type, key.flags.contains($0.flag)) }, partition: key.partition,
+            state: inactiveRecord(of: key)?.keyState ?? .active)
+        return operation.keyRoles.lazy.compactMap { rules.denial(of: $0.1, by: caller) }.first
+    }
+}
 
 extension NodeLoop {
     typealias CallCompletion = @Sendable (Result<EndpointReply, EndpointFailure>) -> Void

@@ -531,7 +531,7 @@ final class DataWorker: RingWorker {
     }
 
     /// Attributes that tokens hide: the secret components of keys. If any other is missing, the object lacks it.
-    static func mayBeSensitive(_ type: UInt64) -> Bool {
+    private static func mayBeSensitive(_ type: UInt64) -> Bool {
         ApplicationKey.Kind.secretComponents.contains(type)
     }
 }

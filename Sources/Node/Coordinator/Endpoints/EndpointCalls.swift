@@ -35,6 +35,7 @@ final class EndpointCalls: Sendable {
     private static let batchInterval: Duration = .milliseconds(20)
 
     private let loop: NodeLoop
+    private let keys: KeyBoard
     private let links: TokenHostLinks
     private let activity: ActivityRecorder
     private let logger: Logger
@@ -43,18 +44,18 @@ final class EndpointCalls: Sendable {
     private let admitted: Mutex<[RouteName: (key: KeyIdentity, sentAt: Instant)]> = Mutex([:])
 
     init(
-        loop: NodeLoop, rings: OwnRings, gateway: ApplicationGateway, activity: ActivityRecorder,
+        loop: NodeLoop, keys: KeyBoard, rings: OwnRings, gateway: ApplicationGateway,
+        activity: ActivityRecorder,
         logger: Logger
     ) {
         self.loop = loop
+        self.keys = keys
         self.activity = activity
         self.logger = logger
         links = TokenHostLinks(rings: rings, gateway: gateway)
     }
 
-    func perform<Transport: CallTransport>(_ call: NodeCall, over transport: Transport) async
-        -> Outcome<Transport.Response>
-    {
+    func perform(_ call: NodeCall, over transport: SocketTransport) async -> Outcome<EndpointReply> {
         maintain(call)
         return await complete(start(call, over: transport))
     }
@@ -64,7 +65,8 @@ final class EndpointCalls: Sendable {
         _ call: NodeCall, with key: RingTransport.Key = .none,
         _ operation: @escaping (ObjectReference?) -> OperationWire.Operation
     ) async -> Outcome<OperationReply> {
-        await perform(call, over: RingTransport(links, call.table, key: key, operation))
+        maintain(call)
+        return await complete(start(call, with: key, operation))
     }
 
     /// Sends all operations and waits for their replies together, which costs far less than waiting for each.
@@ -75,9 +77,7 @@ final class EndpointCalls: Sendable {
         var (calls, errors): ([Running<RingTransport>], [Int: NodeCallError]) = ([], [:])
         var divisible: [Int] = []
         for (index, part) in parts.enumerated() {
-            switch start(
-                part.call, over: RingTransport(links, part.call.table, key: part.key, part.operation))
-            {
+            switch start(part.call, with: part.key, part.operation) {
             case .success(let call):
                 if part.isDivisible { divisible.append(calls.count) }
                 calls.append(call)
@@ -118,6 +118,19 @@ final class EndpointCalls: Sendable {
     }
 
     // MARK: The driver
+
+    private func start(
+        _ call: NodeCall, with key: RingTransport.Key,
+        _ operation: @escaping (ObjectReference?) -> OperationWire.Operation
+    ) -> Outcome<Running<RingTransport>> {
+        let transport: RingTransport = RingTransport(links, call.table, key: key, operation)
+        if case .listed(let listed, let caller) = key, let subject = transport.subject,
+            let denial = keys.denial(of: subject, with: listed, by: caller)
+        {
+            return .failure(NodeCallError(cause: CallError(.unsuitable), denial: denial))
+        }
+        return start(call, over: transport)
+    }
 
     private func start<Transport>(_ call: NodeCall, over transport: Transport) -> Outcome<Running<Transport>>
     {

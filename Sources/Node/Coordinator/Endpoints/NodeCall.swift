@@ -46,6 +46,8 @@ struct NodeCallError: Error {
     var reasons: [String] = []
     /// The errors of the attempts over a token host's socket.
     var socketErrors: [EndpointFailure] = []
+    /// Why the caller may not use the key. Nothing has been sent then.
+    var denial: KeyDenial?
 
     var failure: CallFailure { cause.failure }
 }

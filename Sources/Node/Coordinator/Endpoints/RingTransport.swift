@@ -8,9 +8,7 @@ import RingLink
 struct RingTransport: CallTransport {
     enum Key {
         case none
-        case stored(Directory.Key)
-        /// The public half of a pair is on no token, so each attempt first creates it from this template.
-        case session([WireAttribute])
+        case listed(Directory.Key, usedBy: KeyCaller)
     }
 
     private struct Request {
@@ -21,6 +19,7 @@ struct RingTransport: CallTransport {
         var createsKey: Bool
     }
 
+    let subject: OperationWire.Operation?
     private let links: TokenHostLinks
     private let table: RouteTable
     private let key: Key
@@ -35,18 +34,19 @@ struct RingTransport: CallTransport {
     ) {
         (self.links, self.table, self.key) = (links, table, key)
         self.operation = operation
+        subject = operation(.hostObject(handle: 0, incarnation: 0))
     }
 
-    var subject: OperationWire.Operation? { operation(.hostObject(handle: 0, incarnation: 0)) }
     var pending: [any PolledCall] { requests.map(\.reply) }
 
     mutating func send(to route: Int, _ state: inout CallState<OperationReply>) {
         let request: OperationWire.Operation
         switch key {
         case .none: request = operation(nil)
-        case .stored(let stored): request = operation(table.reference(to: stored, on: route))
-        case .session(let template):
-            request = sessionKeys[route].map(operation) ?? .createObject(template: template)
+        // The public half of a pair is on no token, so each attempt creates it first.
+        case .listed(let listed, _) where listed.objectClass == CKO.PUBLIC_KEY:
+            request = sessionKeys[route].map(operation) ?? .createObject(template: listed.publicTemplate)
+        case .listed(let listed, _): request = operation(table.reference(to: listed, on: route))
         }
         let kind: RequestKind =
             request.allocates ? .sessionKey(hasSources: false, becomesTokenKey: false) : RequestKind(request)
@@ -110,6 +110,23 @@ struct RingTransport: CallTransport {
     mutating func forgetKeys(on route: Int) {
         guard let key = sessionKeys.removeValue(forKey: route) else { return }
         links.tell(.destroyObject(key), table.routes[route].name)
+    }
+}
+
+extension Directory.Key {
+    /// A session object of a public key: CKA_CLASS, CKA_KEY_TYPE, CKA_VERIFY, and what makes up the key (modulus,
+    /// exponent, curve and point).
+    fileprivate var publicTemplate: [WireAttribute] {
+        func number(_ value: UInt64) -> [UInt8] {
+            (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
+        }
+        let parts =
+            (ApplicationKey.Kind(keyType: keyType)?.pair?.publicAttributes ?? []) + [CKA.ALLOWED_MECHANISMS]
+        return [
+            WireAttribute(CKA.CLASS, bytes: number(objectClass)),
+            WireAttribute(CKA.KEY_TYPE, bytes: number(keyType)),
+            WireAttribute(CKA.VERIFY, bytes: [1]),
+        ] + attributes.filter { parts.contains($0.type) }.map { WireAttribute($0.type, bytes: $0.value) }
     }
 }
 

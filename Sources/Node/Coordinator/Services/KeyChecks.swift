@@ -5,8 +5,8 @@ import ManagementModel
 import NodeCore
 import OperationWire
 
-// Translates a `KeyDenial` into an API error and an audit record. Services ask before they send a request, because a
-// reply cannot carry the typed reason.
+// Translates a `KeyDenial` into an API error and an audit record. A reply on the control socket cannot carry the typed
+// reason, so services look it up before they send such a request.
 
 extension KeyCaller {
     /// - Parameter card: The registered card that the cluster updates; nil if a client has chosen the key and input.
@@ -94,24 +94,26 @@ extension ServicePart {
         }
     }
 
-    /// Throws unless the client may sign or verify with a key that the directory lists for this use. The token host
-    /// reports what the key's other attributes forbid.
-    func checkSignatureKey(_ key: Directory.Key, for use: UInt64, _ request: SignData) throws(ManagementError)
+    /// Throws if the node has denied a signature or its verification.
+    func reportDenial(
+        in outcome: EndpointCalls.Outcome<OperationReply>, of use: String, with key: Directory.Key
+    )
+        throws(ManagementError)
     {
-        let record = handle.keyBoard.inactiveRecord(of: key)
-        let rules = KeyRules(
-            key.number < ApplicationObjectLimits.firstNumber ? .master : .application,
-            [ObjectAttribute(use, true)], state: record?.keyState ?? .active)
-        let role = KeyRole.key(permission: use, mechanism: request.mechanism.number)
-        let caller = KeyCaller.api(mayUseMasterKeys: request.mayRevealDerivedKeys)
-        guard let denial = rules.denial(of: role, by: caller) else { return }
-        if case .state(let state) = denial, let record {
-            throw deny(use == CKA.SIGN ? "sign" : "verify", of: record, .keyState(key.label, state))
+        guard case .failure(let failure) = outcome else { return }
+        switch failure.denial {
+        case nil: return
+        case .state(let state):
+            let error: ManagementError = .keyState(key.label, state)
+            throw handle.keyBoard.inactiveRecord(of: key).map { deny(use, of: $0, error) } ?? error
+        case .masterKeyRestricted:
+            throw ManagementError(
+                .revealNotAllowed,
+                detail:
+                    "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
+                whatToDo:
+                    "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
+        default: throw .invalid("the key '\(key.label.quotable)' may not \(use)", "Use another key.")
         }
-        throw ManagementError(
-            .revealNotAllowed,
-            detail:
-                "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
-            whatToDo: "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
     }
 }

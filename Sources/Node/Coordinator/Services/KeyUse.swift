@@ -28,11 +28,11 @@ struct KeyUse: ServicePart {
     ) async throws(ManagementError) -> MadeSignature {
         let view = try keyView()
         let key = try key(request, that: .sign, in: view)
-        try checkSignatureKey(key, for: CKA.SIGN, request)
         let call: NodeCall = view.call(with: key, mechanism: request.mechanism.number, within: patience)
-        let outcome = await handle.calls.perform(call, with: .stored(key)) {
+        let outcome = await handle.calls.perform(call, with: .listed(key, usedBy: request.caller)) {
             .data(.sign, key: $0, request.wireMechanism, input: request.data, signature: [])
         }
+        try reportDenial(in: outcome, of: "sign", with: key)
         let signature = try bytes(of: outcome, "sign with \(request.key)")
         return MadeSignature(key: request.key, mechanism: request.mechanism.name, signature: signature)
     }
@@ -44,16 +44,13 @@ struct KeyUse: ServicePart {
         let view = try keyView()
         let signed = request.signed
         let key = try key(signed, that: .verify, in: view)
-        try checkSignatureKey(key, for: CKA.VERIFY, signed)
         var call: NodeCall = view.call(with: key, mechanism: signed.mechanism.number, within: patience)
         call.otherValueForBadInput = CKR.SIGNATURE_LEN_RANGE
-        let isPublic: Bool = key.objectClass == CKO.PUBLIC_KEY
-        if isPublic { (call.requirements.keyHolders, call.keys) = (nil, .none) }
-        let outcome = await handle.calls.perform(
-            call, with: isPublic ? .session(key.publicTemplate) : .stored(key)
-        ) {
+        if key.objectClass == CKO.PUBLIC_KEY { (call.requirements.keyHolders, call.keys) = (nil, .none) }
+        let outcome = await handle.calls.perform(call, with: .listed(key, usedBy: signed.caller)) {
             .data(.verify, key: $0, signed.wireMechanism, input: signed.data, signature: request.signature)
         }
+        try reportDenial(in: outcome, of: "verify", with: key)
         if case .failure(let error) = outcome, error.failure == .invalidInput,
             Self.wrongSignature.contains(error.cause.reply?.returnValue ?? CKR.OK)
         {
@@ -264,7 +261,7 @@ extension KeyView {
         guard !master.key.replicas.isEmpty else { return nil }
         let derivations: [DiversificationRequest] = requests.map(\.request)
         return EndpointCalls.Part(
-            call: call(with: master.key, within: time), key: .stored(master.key),
+            call: call(with: master.key, within: time), key: .listed(master.key, usedBy: .api()),
             isDivisible: requests.count > 1
         ) { key in
             let identity: [UInt8] = if case .clusterKey(_, let identifier)? = key { identifier } else { [] }
@@ -274,24 +271,9 @@ extension KeyView {
     }
 }
 
-extension Directory.Key {
-    /// A session object of a public key: CKA_CLASS, CKA_KEY_TYPE, CKA_VERIFY, and what makes up the key (modulus,
-    /// exponent, curve and point).
-    fileprivate var publicTemplate: [WireAttribute] {
-        func number(_ value: UInt64) -> [UInt8] {
-            (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
-        }
-        let parts =
-            (ApplicationKey.Kind(keyType: keyType)?.pair?.publicAttributes ?? []) + [CKA.ALLOWED_MECHANISMS]
-        return [
-            WireAttribute(CKA.CLASS, bytes: number(objectClass)),
-            WireAttribute(CKA.KEY_TYPE, bytes: number(keyType)),
-            WireAttribute(CKA.VERIFY, bytes: [1]),
-        ] + attributes.filter { parts.contains($0.type) }.map { WireAttribute($0.type, bytes: $0.value) }
-    }
-}
-
 extension SignData {
+    fileprivate var caller: KeyCaller { .api(mayUseMasterKeys: mayRevealDerivedKeys) }
+
     fileprivate var wireMechanism: WireMechanism {
         guard let context else { return mechanism.wire }
         // CK_SIGN_ADDITIONAL_CONTEXT with CKH_HEDGE_PREFERRED.

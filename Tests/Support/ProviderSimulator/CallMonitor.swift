@@ -75,9 +75,12 @@ package final class CallMonitor {
 
     func tokenHostCrashed(in call: Int) {
         crashes[call, default: 0] += 1
-        // All steps of a stream share one count.
         let calls = scenario == .keptKey ? scenario.callsPerFunction : 1
         if crashes[call, default: 0] > 2 * calls { fail("a call crashed more than two token hosts") }
+        // All steps of a stream share one count, also with its duplicate and its trials.
+        if scenario.isUnkept, crashes.values.reduce(0, +) > 2 {
+            fail("a stream crashed more than two token hosts")
+        }
     }
 }
 

@@ -94,7 +94,7 @@ struct CallDriver<Plan: CallPlan> {
                 hasSources: !creation.objects.isEmpty, becomesTokenKey: key.becomesTokenKey)
             try send(creation, as: kind, creating: key, to: route, at: now)
         case .complete(let references):
-            let operation: Operation = plan.request(on: route, with: references, at: now)
+            let operation: Operation = try plan.request(on: route, with: references, at: now)
             if !isAuthenticated, operation.startsDataFunction, library.asksForLogin(keys[0], in: view),
                 sendLogin(to: route, authenticates: true, at: now)
             {
@@ -248,9 +248,9 @@ struct CallDriver<Plan: CallPlan> {
 
     // MARK: The end
 
-    private func verify(_ unconfirmed: UnconfirmedResponse, of plan: Plan) throws(CallError) {
+    private mutating func verify(_ unconfirmed: UnconfirmedResponse, of plan: Plan) throws(CallError) {
         let receipt: [UInt8] = responses[unconfirmed.response].reply.receipt
-        try plan.verify(unconfirmed, crashes: engine.crashes)
+        try plan.verify(unconfirmed, crashes: &engine.crashes)
         if unconfirmed.needsProof { try library.prove(receipt, on: unconfirmed.route, of: view) }
         // A fault that damages packages would otherwise prevent its own detection.
         if isSampled, unconfirmed.isResult, call.keys.contains(where: { $0.isPackageDisputed }) {

@@ -10,20 +10,21 @@ protocol CallPlan {
     /// The keys that the next request on a route needs. Nil if the route cannot take part.
     mutating func keys(on route: Int, of call: ProviderCall) throws(CallError) -> [KeySource]?
     /// That request, given the names of those keys on the route.
-    mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) -> Operation
+    mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) throws(CallError)
+        -> Operation
     /// Reads the reply to a successful request.
     mutating func progress(after reply: OperationReply, on route: Int, isCompared: Bool, at now: Instant)
         throws(CallError) -> AttemptProgress
     /// Whether the plan has other requests that avoid this error, so that the attempt goes on.
     mutating func recovers(from error: OperationReply, on route: Int) -> Bool
     /// Throws if the response must not be used without confirmation.
-    func verify(_ unconfirmed: UnconfirmedResponse, crashes: CrashCount) throws(CallError)
+    func verify(_ unconfirmed: UnconfirmedResponse, crashes: inout CrashCount) throws(CallError)
 }
 
 extension CallPlan {
     func keys(on route: Int, of call: ProviderCall) throws(CallError) -> [KeySource]? { call.keys }
     func recovers(from error: OperationReply, on route: Int) -> Bool { false }
-    func verify(_ unconfirmed: UnconfirmedResponse, crashes: CrashCount) throws(CallError) {}
+    func verify(_ unconfirmed: UnconfirmedResponse, crashes: inout CrashCount) throws(CallError) {}
 }
 
 /// The plan of a call that is one request.

@@ -18,6 +18,8 @@ struct ProviderCall {
     var preferred: EndpointSet?
     var resumed: EndpointSet = EndpointSet()
     var retry: RetryRule = .freely
+    /// It ends a multi-part operation.
+    var isLastStep: Bool = false
     /// Nil to choose it by the operation and its keys. Afterwards it is the one that was used.
     var check: CallCheck?
     var deadline: Instant?
@@ -100,6 +102,7 @@ extension Library {
             } else {
                 try chooseCheck(of: &routed, for: plan.subject(of: call), in: call)
             }
+            routed.check.type.isLastStep = call.isLastStep
             call.check = routed.check
             routed.check.type = call.view.type(of: routed, with: call.keys)
             var driver: CallDriver<Plan> = CallDriver(call, as: routed, in: self)

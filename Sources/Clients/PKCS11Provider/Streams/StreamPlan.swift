@@ -53,14 +53,12 @@ struct StreamPlan: CallPlan {
     private var mergeFailures: [String] = []
     /// The latest error of a step that does not call the input invalid.
     private var lastError: OperationReply?
-    private var hadStreams: Bool = false
 
     private var keptSteps: Int { operation.kept?.stepCount ?? 0 }
 
     init(_ step: StreamStep, of operation: ActiveOperation, for call: ProviderCall, in library: Library) {
         (self.step, self.operation, self.call, self.library) = (step, operation, call, library)
         state = operation.streams
-        hadStreams = !state.open.isEmpty
         for stream in exchange(&state.open, with: []) {
             guard let route = call.view.route(of: stream) else { continue }
             resume(stream, on: route)
@@ -106,7 +104,7 @@ struct StreamPlan: CallPlan {
             }
         }
         guard operation.kept != nil else { return nil }
-        if hadStreams { state.wasReplayed = true }
+        if operation.hasStream { state.wasReplayed = true }
         guard mayBegin else { throw CallError(.keysNotCompared) }
         var stream: Stream = Stream(number: 0, endpoint: call.view.endpoints[route], size: state.size)
         if state.limitedHSMs.contains(hsm(of: route)) { stream.size.isReduced = true }
@@ -114,8 +112,10 @@ struct StreamPlan: CallPlan {
         return operation.sources
     }
 
-    mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) -> Operation {
-        let position: Int = position(of: route) ?? 0
+    mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) throws(CallError)
+        -> Operation
+    {
+        guard let position = position(of: route) else { throw CallError(.streamLost) }
         var cursor: Cursor = cursors[position]
         defer { cursors[position] = cursor }
         if case .new = cursor.phase {
@@ -235,7 +235,7 @@ struct StreamPlan: CallPlan {
 
     /// Without the input, the call could not ask a further HSM. A new stream with only this step shows whether there is
     /// one, and the operation then fails instead of going on unchecked.
-    func verify(_ unconfirmed: UnconfirmedResponse, crashes: CrashCount) throws(CallError) {
+    func verify(_ unconfirmed: UnconfirmedResponse, crashes: inout CrashCount) throws(CallError) {
         // An HSM with a limit on the length would fail every such operation, although it accepts a short one.
         guard operation.kept == nil, let present = unconfirmed.presentRoutes,
             lastError.map({ CKR.isAboutLength($0.returnValue) }) != true
@@ -247,9 +247,12 @@ struct StreamPlan: CallPlan {
         (trial.streams.check, trial.streams.crashes) = (check, crashes)
         var trialCall: ProviderCall = trial.call(for: step, session: call.session, in: call.view)
         trialCall.allowed = EndpointSet.all.subtracting(present)
-        defer { library.abandon(&trial.streams, session: call.session) }
+        defer {
+            crashes = trial.streams.crashes
+            library.closeStreams(&trial.streams, session: call.session)
+        }
         do throws(CallError) {
-            var output: [UInt8] = try library.run(step, of: &trial, as: trialCall)
+            var output: [UInt8] = try library.runStep(step, of: &trial, as: trialCall)
             output.wipe()
         } catch {
             let value: UInt64 = error.reply?.returnValue ?? CKR.DEVICE_ERROR
@@ -266,7 +269,6 @@ struct StreamPlan: CallPlan {
 
     /// Keeps the streams that have produced the accepted output, and returns as much of it as all of them have.
     mutating func release(_ done: CompletedCall, keepsSecond: Bool) throws(CallError) -> [UInt8] {
-        defer { discardAll() }
         let accepted: Int = done.digest?.hash.first.map { Int($0) } ?? 0
         for route in done.confirmedBy.union(EndpointSet(done.route))
         where state.open.count < (keepsSecond ? 2 : 1) {

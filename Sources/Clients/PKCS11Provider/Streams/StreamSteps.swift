@@ -29,13 +29,13 @@ extension Library {
         let (view, start): (DirectoryView, Instant) = (try view(&state), clock.now())
         let output: [UInt8]
         do throws(CallError) {
-            output = try run(step, of: &operation, session: session.handle, in: view)
+            output = try runAdaptedStep(step, of: &operation, session: session.handle, in: view)
         } catch {
-            abandon(&operation.streams, session: session.handle)
+            closeStreams(&operation.streams, session: session.handle)
             throw Refusal(error, in: view)
         }
         guard !step.isEnd else {
-            abandon(&operation.streams, session: session.handle)
+            closeStreams(&operation.streams, session: session.handle)
             return output
         }
         operation.streams.size.noteRecovery()
@@ -50,23 +50,26 @@ extension Library {
         return output
     }
 
-    private func run(
+    /// Runs a step, if necessary with newly compared keys or in smaller pieces.
+    private func runAdaptedStep(
         _ step: StreamStep, of operation: inout ActiveOperation, session: UInt64, in view: DirectoryView
     )
         throws(CallError) -> [UInt8]
     {
         do throws(CallError) {
-            return try run(step, of: &operation, as: operation.call(for: step, session: session, in: view))
+            return try runStep(
+                step, of: &operation, as: operation.call(for: step, session: session, in: view))
         } catch {
             // Both change the call itself, and neither can happen twice in a step.
             guard operation.kept != nil,
                 error.failure == .keysNotCompared || error.isOutage && operation.streams.size.reduce()
             else { throw error }
-            return try run(step, of: &operation, session: session, in: view)
+            return try runAdaptedStep(step, of: &operation, session: session, in: view)
         }
     }
 
-    func run(_ step: StreamStep, of operation: inout ActiveOperation, as call: ProviderCall) throws(CallError)
+    func runStep(_ step: StreamStep, of operation: inout ActiveOperation, as call: ProviderCall)
+        throws(CallError)
         -> [UInt8]
     {
         var (call, plan): (ProviderCall, StreamPlan) = (
@@ -116,9 +119,10 @@ extension Library {
         }
         let start: Instant = clock.now()
         call.deadline = start + operation.streams.duplicateBudget
-        _ = try? run(step, of: &second, as: call)
+        _ = try? runStep(step, of: &second, as: call)
         operation.streams.duplicateBudget -= clock.now() - start
         operation.streams.duplicate = second.streams.open.first
+        operation.streams.crashes = second.streams.crashes
     }
 
     /// Whether every HSM randomizes a compared operation that has given no output yet, as a single-part call shows.
@@ -142,10 +146,10 @@ extension Library {
 
     func abandon(_ operation: ActiveOperation, _ session: Session) {
         var streams: StreamState = operation.streams
-        abandon(&streams, session: session.handle)
+        closeStreams(&streams, session: session.handle)
     }
 
-    func abandon(_ streams: inout StreamState, session: UInt64) {
+    func closeStreams(_ streams: inout StreamState, session: UInt64) {
         if let duplicate = streams.duplicate.take() { streams.open.append(duplicate) }
         while let stream = streams.open.popLast() {
             guard let view = directories.view(), let route = view.route(of: stream) else { continue }
@@ -179,7 +183,7 @@ extension ActiveOperation {
                 call.allowed.insert(route)
             }
         }
-        call.check?.type.isLastStep = step.isEnd
+        call.isLastStep = step.isEnd
         if !hasStream, needsKeyComparison(in: view) { call.check = nil }
         guard case .key = step else { return call }
         // The stream's HSM may lack this key, and the key needs a check of its own.

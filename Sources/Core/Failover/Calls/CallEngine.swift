@@ -113,7 +113,11 @@ package struct CallEngine {
     }
 
     package var deadline: Instant { routing.deadline }
-    package var crashes: CrashCount { routing.crashes }
+    /// A driver adds those of the calls that it makes for `verify`.
+    package var crashes: CrashCount {
+        get { routing.crashes }
+        set { routing.crashes = newValue }
+    }
     package var comparesResults: Bool { routing.vote.rule.compares }
     /// Whether the call may start again with further routes, without losing anything.
     package var isRestartable: Bool {

@@ -55,7 +55,10 @@ package struct RoutedOperation {
     /// When it must have ended.
     package var deadline: Instant { call.deadline }
 
-    var crashes: CrashCount { call.crashes }
+    var crashes: CrashCount {
+        get { call.crashes }
+        set { call.crashes = newValue }
+    }
 
     /// All HSMs randomize the result, so their differences are no dispute, and the result is unchecked.
     package var isRandomized: Bool {

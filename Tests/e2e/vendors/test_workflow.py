@@ -2,6 +2,7 @@
 
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cryptography.hazmat.primitives import hashes
@@ -133,3 +134,17 @@ def test_workflow_matches_the_documented_table(new_cluster, preset):
     work = Workflow(new_cluster(nodes=1, vendors=rules, paths=paths))
     steps = work.import_keys, work.generate_master_keys, work.generate_key_pair, work.read_derived_key, work.fail_over
     assert ["Yes" if step() else "No" for step in steps] == documented(preset)
+
+
+@pytest.mark.short
+def test_token_hosts_share_the_first_imported_storage_key(new_cluster):
+    """Each token host offers its own value, and the offers arrive before the log has chosen one."""
+    cms = connect(new_cluster(nodes=1, vendors=dict.fromkeys(["hsm-a", "hsm-b"], "primus-import-only")))
+
+    def store(session):
+        template = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"private"}
+        return session.get(session("C_CreateObject", template, Words()), "VALUE")
+
+    sessions = [cms.another() for _ in range(8)]
+    with ThreadPoolExecutor(len(sessions)) as pool:
+        assert set(pool.map(store, sessions)) == {b"private"}

@@ -55,6 +55,10 @@ package final class CallMonitor {
         if case .logIn = request.operation, passwordRejections[host, default: 0] >= calls {
             fail("\(function) sent a rejected password to \(host) again")
         }
+        // All steps of a stream share one count, also with its duplicate and its trials. A surviving stream goes on.
+        if case .streamBegin = request.operation, scenario.isUnkept, crashes.values.reduce(0, +) >= 2 {
+            fail("\(function) began a stream after its operation had crashed two token hosts")
+        }
         // Failover would hide this. A call recreates its keys once on each route, which two failures can exceed.
         if failureCount <= 1, !request.operation.isMaintenance,
             request.operation.objects.contains(where: {
@@ -77,10 +81,6 @@ package final class CallMonitor {
         crashes[call, default: 0] += 1
         let calls = scenario == .keptKey ? scenario.callsPerFunction : 1
         if crashes[call, default: 0] > 2 * calls { fail("a call crashed more than two token hosts") }
-        // All steps of a stream share one count, also with its duplicate and its trials.
-        if scenario.isUnkept, crashes.values.reduce(0, +) > 2 {
-            fail("a stream crashed more than two token hosts")
-        }
     }
 }
 

@@ -383,7 +383,12 @@ package struct CallEngine {
             return changes.qualifying(
                 errors.errorOfSequence(canRecreateKeys: call.canRecreateKeys) ?? CallError(failure))
         }
-        return changes.qualifying(errors.error(for: failure, canRecreateKeys: call.canRecreateKeys))
+        let error: CallError = errors.error(for: failure, canRecreateKeys: call.canRecreateKeys)
+        // Other HSMs may be working, but they cannot get the input.
+        if call.retry == .afterReplay(.impossible), case .allFailed = failure, error.reply == nil {
+            return CallError(.streamLost)
+        }
+        return changes.qualifying(error)
     }
 }
 

@@ -94,6 +94,11 @@ struct CallEngineTests {
         }
     }
 
+    @Test func aLostStreamWithoutItsInputIsNotReportedAsAnOutageOfAllHSMs() throws {
+        let outcome = try run(.afterReplay(.impossible)) { _ in .lost }.outcome
+        #expect(throws: CallError(.streamLost)) { try outcome.get() }
+    }
+
     @Test func onlyARejectedComponentEndsASequenceEarly() throws {
         #expect(
             try run(.sequential) { _ in .failure(EndpointFailure(.componentRefused, detail: "")) }.asked == [

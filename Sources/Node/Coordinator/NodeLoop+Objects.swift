@@ -96,17 +96,19 @@ extension NodeLoop {
 
     private func generateStorageKey(_ done: @escaping @Sendable (ObjectOutcome) -> Void) {
         let id = catalog.storageKeyRequest
-        _ = ask(.objects(.generate(.storageKey), requestID: id), fresh: Identifier128.fresh()) { reply in
-            if case .refused(.hsmPolicy) = reply {
-                return self.queue.async { self.awaitEnrolment { self.importStorageKey(id, done) } }
-            }
-            let outcome = ObjectOutcome(reply)
+        let finish: @Sendable (ObjectOutcome) -> Void = { outcome in
             if case .refused(_, let reason) = outcome {
                 self.logger.warning(
                     "cannot generate the storage key, which private data objects and session key failover need: \(reason)"
                 )
             }
             done(outcome)
+        }
+        _ = ask(.objects(.generate(.storageKey), requestID: id), fresh: Identifier128.fresh()) { reply in
+            if case .refused(.hsmPolicy) = reply {
+                return self.queue.async { self.awaitEnrolment { self.importStorageKey(id, finish) } }
+            }
+            finish(ObjectOutcome(reply))
         }
     }
 

@@ -153,8 +153,8 @@ final class DataService: RingService {
     /// Nil if an older node started this token host.
     let policy: KeyPolicyFile?
     private let gate: ServiceGate
-    /// The earliest time at which the cluster is asked for the storage key again.
-    let storageKeyRetry = Monitor(HostInstant.now)
+    /// Why the cluster has not created the storage key, and when it is asked again.
+    let storageKeyRejection: Monitor<(until: HostInstant, reason: String)?> = Monitor(nil)
     let receipts: ResultReceipts
     let proofs: ReplicaProofs
     /// Counts the signatures of cluster keys, for their sample.

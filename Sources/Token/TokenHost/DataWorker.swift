@@ -455,7 +455,7 @@ final class DataWorker: RingWorker {
             switch try prepareStorageKey() {
             case .ready: return .bytes(try seal(value, as: .dataObject, in: client.partition))
             case .pending: return .none
-            case .unavailable: throw DataRefusal(.deviceError)
+            case .unavailable(let reason): throw DataRefusal(.deviceError, reason)
             }
         case .openData(let sealed): return .bytes(try openData(sealed, in: client.partition))
         case .deriveValue(let base, let wire, let template):

@@ -71,7 +71,7 @@ extension DataWorker {
         var support = service.packaging.look { $0[kind] } ?? PackagingSupport()
         let isPossible =
             !destinations.isEmpty && support.rejection.map { $0.until <= HostInstant.now } != false
-        switch isPossible ? try prepareStorageKey() : .unavailable {
+        switch isPossible ? try prepareStorageKey() : .unavailable() {
         case .pending where mayDefer: return .none
         case .pending, .unavailable: return try generateWithoutPackage()
         case .ready: break

@@ -23,7 +23,7 @@ enum StorageKeyState {
     case ready
     /// It is being generated or replicated.
     case pending
-    case unavailable
+    case unavailable(reason: String? = nil)
 }
 
 extension DataWorker {
@@ -34,7 +34,7 @@ extension DataWorker {
 
     /// Asks the cluster to generate the storage key if there is none yet.
     func prepareStorageKey() throws -> StorageKeyState {
-        guard let file = service.policy else { return .unavailable }
+        guard let file = service.policy else { return .unavailable() }
         if let identifier = file.current.storageKey ?? file.reload().storageKey {
             if try tokenObject(CKO.SECRET_KEY, identifier) != nil { return .ready }
             // A token that has lost its login hides its keys.
@@ -43,15 +43,20 @@ extension DataWorker {
             }
             return .pending
         }
-        guard let id = file.current.storageKeyRequest, service.storageKeyRetry.look({ $0 <= HostInstant.now })
-        else { return .unavailable }
-        // The node recognizes the request by its ID and supplies the template.
-        guard case .refused = service.desk.outcome(of: id, for: ApplicationCaller(user: nil), { .create([]) })
-        else { return .pending }
-        service.storageKeyRetry.change {
-            $0 = HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds)
+        guard let id = file.current.storageKeyRequest else { return .unavailable() }
+        if let rejection = service.storageKeyRejection.look({ $0 }), HostInstant.now < rejection.until {
+            return .unavailable(reason: rejection.reason)
         }
-        return .unavailable
+        // The node recognizes the request by its ID and supplies the template.
+        guard
+            case .refused(_, let cause) = service.desk.outcome(
+                of: id, for: ApplicationCaller(user: nil), { .create([]) })
+        else { return .pending }
+        let reason: String = "the cluster cannot create the key that encrypts private data: \(cause)"
+        service.storageKeyRejection.change {
+            $0 = (HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds), reason)
+        }
+        return .unavailable(reason: reason)
     }
 
     func seal(_ plaintext: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)

@@ -9,18 +9,20 @@ import OperationWire
 // The sender may be ahead of that catalog, so the leader is consulted before a request is rejected.
 
 extension KeyBoard {
-    /// Judges an operation for the data path, where the token host sees the node instead of its client. The token host
-    /// applies the restrictions that are the same for all callers, such as CKA_ALLOWED_MECHANISMS.
+    /// Judges an operation for the data path, where the token host sees the node instead of its client.
     func denial(of operation: OperationWire.Operation, with key: Directory.Key, by caller: KeyCaller)
         -> KeyDenial?
     {
         let uses: [(type: UInt64, flag: Directory.Key.Flags)] = [
             (CKA.SIGN, .sign), (CKA.VERIFY, .verify), (CKA.DERIVE, .derive), (CKA.ENCRYPT, .encrypt),
         ]
+        var attributes: [ObjectAttribute] = uses.map { ObjectAttribute($0.type, key.flags.contains($0.flag)) }
+        for attribute in key.attributes where attribute.type == CKA.ALLOWED_MECHANISMS {
+            attributes.append(ObjectAttribute(attribute.type, attribute.value))
+        }
         let rules: KeyRules = KeyRules(
-            key.number < ApplicationObjectLimits.firstNumber ? .master : .application,
-            uses.map { ObjectAttribute($0.type, key.flags.contains($0.flag)) }, partition: key.partition,
-            state: inactiveRecord(of: key)?.keyState ?? .active)
+            key.number < ApplicationObjectLimits.firstNumber ? .master : .application, attributes,
+            partition: key.partition, state: inactiveRecord(of: key)?.keyState ?? .active)
         return operation.keyRoles.lazy.compactMap { rules.denial(of: $0.1, by: caller) }.first
     }
 }

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from e2e.recovery.installation import enrol_recovery_key, key_states, rejected
 from e2e.security.people import add_person, approval, audit_records
 from e2e.support.cluster import Cluster
-from e2e.support.commands import wait_for
+from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Mechanism, Words, words
 from e2e.support.session import AES, BLOCK, P256, check_value, outcome
 
@@ -20,6 +20,25 @@ pytestmark = pytest.mark.cluster(nodes=1, prepare=Cluster.settle)
 def events(cluster, key, kind):
     report = json.loads(cluster.json("keys", "history", key)["report"])
     return [event for event in report["events"] if event["event"] == kind]
+
+
+@pytest.mark.short
+def test_api_calls_that_a_restriction_forbids_are_recorded(cluster):
+    with cluster.application() as session:
+        session.aes("ecb", SIGN=True, ENCRYPT=True, ALLOWED_MECHANISMS=words("CKM_AES_ECB"))
+        session.aes("cmac", SIGN=True, ALLOWED_MECHANISMS=words("CKM_AES_CMAC"))
+        session.aes("CMS MK 4200", SIGN=True, ALLOWED_MECHANISMS=words("CKM_AES_CMAC"))
+        private = {"TOKEN": True, "LABEL": b"guarded", "SIGN": True, "ALWAYS_AUTHENTICATE": True}
+        session("C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), {"EC_PARAMS": P256}, private, Words(), Words())
+
+    def sign(key, mechanism):
+        return cluster.call("/v1/keys/sign", {"key": key, "mechanism": mechanism, "data": bytes(32).hex()})[0]
+
+    assert [sign("cmac", "AES_CMAC"), sign("ecb", "AES_CMAC"), sign("guarded", "ECDSA")] == [200, 400, 400]
+    derivation = {"master": "CMS MK 4200", "method": "ecb-encrypt-data", "input": BLOCK.hex(), "bits": 128}
+    assert cluster.call("/v1/diversifications", derivation)[0] == 400
+    for key in "ecb", "guarded", "CMS MK 4200":
+        eventually(lambda key=key: [each["actor"] for each in events(cluster, key, "denied")], ["admin"])
 
 
 @pytest.mark.short

@@ -35,9 +35,13 @@ extension KeyView {
             table: table,
             requirements: RouteRequirements(keyHolders: table.routes(to: key), mechanism: mechanism),
             timeLimit: time, keys: key.isMasterKey ? .master : .ordinary,
-            resultChecks: directory.resultChecks,
-            key: key.replicas.first.flatMap { KeyIdentity(bytes: $0.identifier) })
+            resultChecks: directory.resultChecks, key: key.identity)
     }
+}
+
+extension Directory.Key {
+    /// Nil if it has no replica.
+    var identity: KeyIdentity? { replicas.first.flatMap { KeyIdentity(bytes: $0.identifier) } }
 }
 
 struct NodeCallError: Error {

@@ -82,7 +82,7 @@ extension ClusterEndpoints {
         case .same: return adopted
         case .revoked(let key):
             let state = key.lifecycle?.state ?? key.keyState
-            throw deny("adopt", of: key, .keyState(request.label, state, requestID: requestID))
+            throw deny("adopt", of: key.operation, .keyState(request.label, state, requestID: requestID))
         case .different(let other, let isAlsoAdopted):
             guard request.allowSameName == true, other.partition != Partition.defaultSlot, !isAlsoAdopted
             else {

@@ -244,7 +244,8 @@ extension ClusterKeys {
         let labelled = catalog.mislabelledKeys.filter { $0.applicationLabel == request.label }
         // The master key would be active.
         if let key = labelled.first, !labelled.contains(where: { $0.keyState == .active }) {
-            throw deny("adopt", of: key, .keyState(request.label, key.keyState, requestID: requestID))
+            throw deny(
+                "adopt", of: key.operation, .keyState(request.label, key.keyState, requestID: requestID))
         }
         let ofApplications = labelled.filter { $0.keyState == .active }
             .compactMap(Self.standing).filter { $0.0 == request.endpoint }.map(\.1)

@@ -20,10 +20,11 @@ extension KeyCaller {
 
 extension ServicePart {
     /// Records that the caller was denied a use of a key, and returns the error.
-    func deny(_ use: String, of key: ManagedKey, _ error: ManagementError) -> ManagementError {
+    func deny(_ use: String, of key: OperationID?, _ error: ManagementError) -> ManagementError {
+        guard let key else { return error }
         let origin = CallContext.origin
         handle.activity.keys.record(
-            key.operation, deniedUse: use, actor: origin?.actor ?? AuditEvent.unknownActor,
+            key, deniedUse: use, actor: origin?.actor ?? AuditEvent.unknownActor,
             source: origin?.source)
         return error
     }
@@ -55,7 +56,7 @@ extension ServicePart {
                 case .unwrapTemplate: rejection("has CKA_UNWRAP_TEMPLATE")
                 default: rejection("is reserved")
                 }
-            throw record.map { deny("unwrap", of: $0, error) } ?? error
+            throw deny("unwrap", of: record?.operation, error)
         }
         let name = keys.first?.record.map { "key " + catalog.auditName(of: $0) }
         return "\(label.quoted) (\(name ?? "not a cluster key"))"
@@ -70,10 +71,10 @@ extension ServicePart {
         if denial == .reserved {
             let detail =
                 "'\(record.label.quotable)' is a supplier's factory key, which only card updates may use."
-            throw deny("derive", of: record, ManagementError(.masterKeyUnknown, detail: detail))
+            throw deny("derive", of: record.operation, ManagementError(.masterKeyUnknown, detail: detail))
         }
         if case .state(let state) = denial {
-            throw deny("derive", of: record, .keyState(record.label, state))
+            throw deny("derive", of: record.operation, .keyState(record.label, state))
         }
         // A client learns that its request is malformed before it learns that the method is not allowed.
         do {
@@ -81,31 +82,37 @@ extension ServicePart {
         } catch {
             throw .invalid("\(error)", "See 'hsmcluster diversify --help'.")
         }
-        switch denial {
-        case nil: return
-        case .mechanismNotAllowed:
-            throw .invalid(
+        guard let denial else { return }
+        let error: ManagementError =
+            denial == .mechanismNotAllowed
+            ? .invalid(
                 "CKA_ALLOWED_MECHANISMS of \(record.label) does not permit the method \(method)",
                 "Use another method or another master key.")
-        default:
-            throw .invalid(
+            : .invalid(
                 "the uses of \(record.label) do not permit the method \(method)",
                 "Use a master key with CKA_DERIVE or CKA_ENCRYPT.")
-        }
+        throw deny("derive", of: record.operation, error)
     }
 
-    /// Throws if the node has denied a signature or its verification.
+    /// Throws if the node or the token hosts have denied a signature or its verification.
     func reportDenial(
         in outcome: EndpointCalls.Outcome<OperationReply>, of use: String, with key: Directory.Key
-    )
-        throws(ManagementError)
-    {
+    ) throws(ManagementError) {
         guard case .failure(let failure) = outcome else { return }
+        func rejection(_ reason: String) -> ManagementError {
+            .invalid(
+                "the key '\(key.label.quotable)' may not \(use): \(reason)", "Use another key or mechanism.")
+        }
+        let error: ManagementError
         switch failure.denial {
-        case nil: return
-        case .state(let state):
-            let error: ManagementError = .keyState(key.label, state)
-            throw handle.keyBoard.inactiveRecord(of: key).map { deny(use, of: $0, error) } ?? error
+        case nil:
+            guard let reply = failure.cause.reply, reply.origin == .tokenHost,
+                reply.returnValue == CKR.KEY_FUNCTION_NOT_PERMITTED, let reason = reply.reason
+            else { return }
+            error = rejection(reason)
+        case .state(let state): error = .keyState(key.label, state)
+        case .mechanismNotAllowed: error = rejection("the mechanism is not in its CKA_ALLOWED_MECHANISMS")
+        // The server records this like any other missing permission.
         case .masterKeyRestricted:
             throw ManagementError(
                 .revealNotAllowed,
@@ -113,7 +120,9 @@ extension ServicePart {
                     "A MAC computed with a master key is a derived key, and the caller may not see derived keys.",
                 whatToDo:
                     "Sign with another key, or add the client's name to 'revealDerivedKeys' in node.yaml.")
-        default: throw .invalid("the key '\(key.label.quotable)' may not \(use)", "Use another key.")
+        default: error = rejection("its attributes do not permit that")
         }
+        throw deny(
+            use, of: key.identity?.operation ?? handle.keyBoard.inactiveRecord(of: key)?.operation, error)
     }
 }

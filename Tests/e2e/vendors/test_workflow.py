@@ -15,6 +15,8 @@ from e2e.vendors.cms import BLOCK, PRESETS, STORED, attempt, card_key, ceremony,
 
 SHORT = ["primus-import-only", "primus-cluster"]
 MIXED = {"hsm-a": "primus-import-only", "hsm-b": "luna", "hsm-c": "aws", "hsm-d": "nshield"}
+IMPORT_ONLY = dict.fromkeys(["hsm-a", "hsm-b"], "primus-import-only")
+PRIVATE_DATA = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"private"}
 
 
 def documented(preset):
@@ -68,8 +70,7 @@ class Workflow:
         signer = self.cms("C_CreateObject", template, Words())
         signature = private.sign(BLOCK, padding.PKCS1v15(), hashes.SHA256())
         self.check("an RSA signature", lambda: self.cms.sign(signer, "SHA256_RSA_PKCS"), signature)
-        template = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"private"}
-        data = self.cms("C_CreateObject", template, Words())
+        data = self.cms("C_CreateObject", PRIVATE_DATA, Words())
         self.check("a private data object", lambda: self.cms.get(data, "VALUE"), b"private")
         return True
 
@@ -139,12 +140,19 @@ def test_workflow_matches_the_documented_table(new_cluster, preset):
 @pytest.mark.short
 def test_token_hosts_share_the_first_imported_storage_key(new_cluster):
     """Each token host offers its own value, and the offers arrive before the log has chosen one."""
-    cms = connect(new_cluster(nodes=1, vendors=dict.fromkeys(["hsm-a", "hsm-b"], "primus-import-only")))
+    cms = connect(new_cluster(nodes=1, vendors=IMPORT_ONLY))
 
     def store(session):
-        template = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"private"}
-        return session.get(session("C_CreateObject", template, Words()), "VALUE")
+        return session.get(session("C_CreateObject", PRIVATE_DATA, Words()), "VALUE")
 
     sessions = [cms.another() for _ in range(8)]
     with ThreadPoolExecutor(len(sessions)) as pool:
         assert set(pool.map(store, sessions)) == {b"private"}
+
+
+@pytest.mark.short
+def test_the_provider_logs_why_there_is_no_storage_key(new_cluster, capfd):
+    cluster = new_cluster(nodes=1, vendors=IMPORT_ONLY)
+    cluster.cli("endpoints", "drain", "hsm-b", "--yes")
+    assert connect(cluster).code("C_CreateObject", PRIVATE_DATA, Words()) == "CKR_DEVICE_ERROR"
+    assert "the cluster cannot create the key that encrypts private data: " in capfd.readouterr().err

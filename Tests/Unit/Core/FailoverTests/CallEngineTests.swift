@@ -40,6 +40,8 @@ struct CallEngineTests {
         }
         while true {
             switch engine.next(at: now) {
+            case .send(let route) where retry == .afterReplay(.impossible) && asked.contains(route):
+                engine.withhold(from: route, because: .streamLost)
             case .send(let route), .logIn(let route):
                 #expect(!inFlight.contains(route), "a route has one request at a time")
                 _ = engine.terms(for: nil, as: .operation, on: route, at: now)

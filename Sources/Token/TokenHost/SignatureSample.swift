@@ -10,6 +10,7 @@ struct StreamVerifier {
     let stream: DataStream
     /// The CKA_ID of the private key.
     let identifier: [UInt8]
+    let publicKey: Template
 
     init(on token: Token, publicKey: Template, identifier: [UInt8], using mechanism: Mechanism) throws {
         let own = DataSession(try token.openSession(readWrite: true))
@@ -17,6 +18,7 @@ struct StreamVerifier {
             session: own, function: .verify, key: try own.session.createObject(publicKey),
             mechanism: mechanism)
         self.identifier = identifier
+        self.publicKey = publicKey
         try stream.begin()
     }
 }
@@ -34,7 +36,9 @@ extension DataWorker {
         else { return signature }
         defer { try? ownSession().session.destroyObject(publicKey) }
         func isValid(_ signature: [UInt8]) -> Bool? {
-            Self.verdict { _ = try data(.verify, publicKey, mechanism, input, signature) }
+            Self.verdict(on: signature, by: template) {
+                _ = try data(.verify, publicKey, mechanism, input, signature)
+            }
         }
         guard isValid(signature) == false else { return signature }
         let second = try sign()
@@ -46,7 +50,7 @@ extension DataWorker {
     /// Throws if the signature of a sampled stream is invalid. Its input is gone, so it cannot be signed again here.
     func verify(_ signature: [UInt8], by verifier: StreamVerifier, _ client: DataClient) throws {
         let stream = verifier.stream
-        let isValid = Self.verdict {
+        let isValid = Self.verdict(on: signature, by: verifier.publicKey) {
             _ = try stream.end(signature) { try data(.verify, stream.key, stream.mechanism, $0, signature) }
         }
         if isValid == false { throw suspicion(verifier.identifier, client) }
@@ -70,12 +74,19 @@ extension DataWorker {
     }
 
     /// Nil if the HSM cannot tell.
-    private static func verdict(of verification: () throws -> Void) -> Bool? {
+    private static func verdict(
+        on signature: [UInt8], by publicKey: Template, of verification: () throws -> Void
+    ) -> Bool? {
         do {
             try verification()
             return true
         } catch {
-            return (error as? PKCS11Error)?.returnValue == .signatureInvalid ? false : nil
+            if (error as? PKCS11Error)?.returnValue == .signatureInvalid { return false }
+            // Tokens report an RSA signature that is not below the modulus with other errors.
+            guard let modulus = publicKey[.modulus]?.drop(while: { $0 == 0 }),
+                modulus.count == signature.count
+            else { return nil }
+            return signature.lexicographicallyPrecedes(modulus) ? nil : false
         }
     }
 

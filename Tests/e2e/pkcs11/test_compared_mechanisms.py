@@ -59,7 +59,17 @@ def signing(token, name, function):
         # SoftHSM cannot replicate an Edwards key, so it has to be generated on a single HSM.
         halves = token.template("PUBLIC", kind) | {"EC_PARAMS": ED25519}, token.template("PRIVATE", kind)
         private = token("C_GenerateKeyPair", Mechanism("EC_EDWARDS_KEY_PAIR_GEN"), *halves, Words(), Words())[1]
-    return lambda: token.run("Sign", how, private, PAYLOAD_VALUE)
+    data = overflowing_input(token, private) if name == "RSA_X_509" else PAYLOAD_VALUE
+    return lambda: token.run("Sign", how, private, data)
+
+
+def overflowing_input(token, key):
+    """Its raw RSA signature exceeds the modulus once the fault module has flipped a bit of the first byte."""
+    modulus, exponent = (int.from_bytes(token.get(key, name)) for name in ("MODULUS", "PUBLIC_EXPONENT"))
+    length = (modulus.bit_length() + 7) // 8
+    bit = 0x10 << 8 * (length - 1)
+    signature = modulus + 2 - bit if modulus & bit else modulus - 2
+    return pow(signature, exponent, modulus).to_bytes(length)
 
 
 def prepared(prepare, token, listed):

@@ -130,13 +130,16 @@ extension DirectoryPublisher {
     }
 
     static func uses(_ attributes: [ObjectAttribute]) -> Directory.Key.Flags {
-        let all: [(UInt64, Directory.Key.Flags)] = [
-            (CKA.ENCRYPT, .encrypt), (CKA.DECRYPT, .decrypt), (CKA.WRAP, .wrap),
-            (CKA.UNWRAP, .unwrap), (CKA.SIGN, .sign), (CKA.SIGN_RECOVER, .signRecover),
-            (CKA.VERIFY, .verify), (CKA.VERIFY_RECOVER, .verifyRecover), (CKA.DERIVE, .derive),
-        ]
-        return all.reduce(into: []) { flags, use in
-            if attributes.flag(use.0) { flags.insert(use.1) }
+        Directory.Key.Flags.uses.reduce(into: []) { flags, use in
+            if attributes.flag(use.attribute) { flags.insert(use.flag) }
         }
     }
+}
+
+extension Directory.Key.Flags {
+    static let uses: [(attribute: UInt64, flag: Self)] = [
+        (CKA.ENCRYPT, .encrypt), (CKA.DECRYPT, .decrypt), (CKA.WRAP, .wrap),
+        (CKA.UNWRAP, .unwrap), (CKA.SIGN, .sign), (CKA.SIGN_RECOVER, .signRecover),
+        (CKA.VERIFY, .verify), (CKA.VERIFY_RECOVER, .verifyRecover), (CKA.DERIVE, .derive),
+    ]
 }

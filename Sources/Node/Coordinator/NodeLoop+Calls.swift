@@ -13,10 +13,9 @@ extension KeyBoard {
     func denial(of operation: OperationWire.Operation, with key: Directory.Key, by caller: KeyCaller)
         -> KeyDenial?
     {
-        let uses: [(type: UInt64, flag: Directory.Key.Flags)] = [
-            (CKA.SIGN, .sign), (CKA.VERIFY, .verify), (CKA.DERIVE, .derive), (CKA.ENCRYPT, .encrypt),
-        ]
-        var attributes: [ObjectAttribute] = uses.map { ObjectAttribute($0.type, key.flags.contains($0.flag)) }
+        var attributes: [ObjectAttribute] = Directory.Key.Flags.uses.compactMap {
+            key.flags.contains($0.flag) ? ObjectAttribute($0.attribute, true) : nil
+        }
         for attribute in key.attributes where attribute.type == CKA.ALLOWED_MECHANISMS {
             attributes.append(ObjectAttribute(attribute.type, attribute.value))
         }

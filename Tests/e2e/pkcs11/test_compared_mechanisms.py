@@ -59,17 +59,17 @@ def signing(token, name, function):
         # SoftHSM cannot replicate an Edwards key, so it has to be generated on a single HSM.
         halves = token.template("PUBLIC", kind) | {"EC_PARAMS": ED25519}, token.template("PRIVATE", kind)
         private = token("C_GenerateKeyPair", Mechanism("EC_EDWARDS_KEY_PAIR_GEN"), *halves, Words(), Words())[1]
-    data = overflowing_input(token, private) if name == "RSA_X_509" else PAYLOAD_VALUE
-    return lambda: token.run("Sign", how, private, data)
+    return lambda: token.run("Sign", how, private, PAYLOAD_VALUE)
 
 
-def overflowing_input(token, key):
-    """Its raw RSA signature exceeds the modulus once the fault module has flipped a bit of the first byte."""
+def overflowing_signing(token):
+    """A raw RSA signature that exceeds the modulus once the fault module has flipped a bit of its first byte."""
+    key = token.pair_of("RSA")[1]
     modulus, exponent = (int.from_bytes(token.get(key, name)) for name in ("MODULUS", "PUBLIC_EXPONENT"))
     length = (modulus.bit_length() + 7) // 8
     bit = 0x10 << 8 * (length - 1)
     signature = modulus + 2 - bit if modulus & bit else modulus - 2
-    return pow(signature, exponent, modulus).to_bytes(length)
+    return lambda: token.run("Sign", Mechanism("RSA_X_509"), key, pow(signature, exponent, modulus).to_bytes(length))
 
 
 def prepared(prepare, token, listed):
@@ -92,7 +92,8 @@ def test_every_deterministic_mechanism_is_compared(new_cluster, hsm):
         listed = calls(table.listed(module, slot))
         listed -= matching(REJECTED[hsm], listed)
         work = prepared(computation, token, listed)
-        signatures = prepared(signing, Token(module, slot, is_stored=True), listed)
+        stored = Token(module, slot, is_stored=True)
+        signatures = prepared(signing, stored, listed) | {"RSA_X_509 overflow": overflowing_signing(stored)}
         assert "RSA_PKCS Sign" in signatures
         assert ("EDDSA Sign" in signatures) == ("EDDSA Sign" in listed)
         assert {"MD5_HMAC Sign", "AES_CBC Decrypt"} <= set(work)

@@ -76,6 +76,9 @@ package struct KeyTrialRequest: Hashable, Sendable, Codable {
     package var usesTokenObjects: Bool
     /// The HSM's recorded profile, which decides, as in service, whether generated keys are extractable.
     package var profile: EndpointProfile
+    /// If set, the trial generates no key. It reports these results for replication, and tries the uses with an
+    /// imported key.
+    package var replication: KeyCapabilities?
 
     package init(_ variant: KeyVariant, scope: Scope, usesTokenObjects: Bool, profile: EndpointProfile) {
         self.variant = variant

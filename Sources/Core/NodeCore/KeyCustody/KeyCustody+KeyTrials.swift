@@ -15,8 +15,15 @@ struct KeyTrialState: Sendable {
         var isQuestioned: Bool = false
     }
 
+    struct Trial: Equatable, Sendable {
+        var variant: KeyVariant
+        var scope: KeyTrialRequest.Scope
+        /// See `KeyTrialRequest.replication`.
+        var skipsReplication: Bool
+    }
+
     /// The first one is running if `startedAt` is set.
-    var queue: [(variant: KeyVariant, scope: KeyTrialRequest.Scope)] = []
+    var queue: [Trial] = []
     var startedAt: Instant?
     var history: [KeyVariant: History] = [:]
     var reviewAt: Instant?
@@ -43,10 +50,28 @@ extension KeyCustody {
             queueRenewals(on: name, revision: revision)
             guard let next = endpoints[name]?.keyTrials.queue.first else { continue }
             endpoints[name]?.keyTrials.startedAt = moment.now
-            let request: KeyTrialRequest = KeyTrialRequest(
-                next.variant, scope: next.scope, usesTokenObjects: false, profile: catalog.profile(of: name))
-            call(name, .hsm(.tryKey(request)), for: .tryKey(name))
+            call(name, .hsm(.tryKey(request(for: next, on: name, revision: revision))), for: .tryKey(name))
         }
+    }
+
+    /// The search for primes takes seconds, and some HSMs serve no other call meanwhile.
+    private func avoidsGeneration(of variant: KeyVariant) -> Bool { variant.kind == .rsa }
+
+    private func request(for trial: KeyTrialState.Trial, on name: EndpointName, revision: String)
+        -> KeyTrialRequest
+    {
+        let profile: EndpointProfile = catalog.profile(of: name)
+        var request: KeyTrialRequest = KeyTrialRequest(
+            trial.variant, scope: trial.scope, usesTokenObjects: false, profile: profile)
+        guard trial.skipsReplication else { return request }
+        var known: KeyCapabilities = KeyCapabilities(trial.variant)
+        if let entry = profile.keys?.entry(for: trial.variant), !entry.replicationRefusals.isEmpty {
+            // Outdated refusals must not be recorded as current.
+            guard entry.revision == revision else { return request }
+            (known.refusals, known.isDoubtful) = (entry.replicationRefusals, entry.isDoubtful)
+        }
+        request.replication = known
+        return request
     }
 
     private func isTrying(_ name: EndpointName) -> Bool {
@@ -71,26 +96,29 @@ extension KeyCustody {
                 entry.revision != revision
                 ? doubts == 0 || age >= pause
                 : !entry.refusals.isEmpty && age >= (entry.isDoubtful == true ? pause : Self.refusalLifetime)
-            if isDue || history?.isQuestioned == true && age >= pause {
-                queueTrial(of: entry.variant, .replication, on: name)
-            }
+            let isQuestioned: Bool = history?.isQuestioned == true && age >= pause
+            guard isDue || isQuestioned else { continue }
+            queueTrial(
+                of: entry.variant, .replication, on: name,
+                concernsOnlyUses: !isQuestioned && entry.revision == revision
+                    && entry.replicationRefusals.isEmpty)
         }
     }
 
     private mutating func queueTrial(
-        of variant: KeyVariant, _ scope: KeyTrialRequest.Scope, on name: EndpointName
+        of variant: KeyVariant, _ scope: KeyTrialRequest.Scope, on name: EndpointName, concernsOnlyUses: Bool
     ) {
         // The new entry replaces the old one, so it must cover as much.
         let hasRefusedUses: Bool =
             catalog.profile(of: name).keys?.entry(for: variant)?.refusals.contains {
                 $0.capability.use != nil
             } == true
-        let trial: (variant: KeyVariant, scope: KeyTrialRequest.Scope) = (
-            variant, hasRefusedUses ? .uses : scope
-        )
+        let trial: KeyTrialState.Trial = KeyTrialState.Trial(
+            variant: variant, scope: hasRefusedUses ? .uses : scope,
+            skipsReplication: concernsOnlyUses && avoidsGeneration(of: variant))
         let state: KeyTrialState = endpoints[name]?.keyTrials ?? KeyTrialState()
         guard trialRevision(of: name) != nil, state.queue.count < Self.queuedTrials,
-            !state.queue.contains(where: { $0 == trial })
+            !state.queue.contains(trial)
         else { return }
         endpoints[name, default: EndpointCare()].keyTrials.queue.append(trial)
         isDirty = true
@@ -98,12 +126,18 @@ extension KeyCustody {
 
     mutating func keyTrialAnswered(_ name: EndpointName, _ result: Result<EndpointReply, EndpointFailure>) {
         guard var state = endpoints[name]?.keyTrials, state.startedAt != nil else { return }
-        let (variant, scope): (KeyVariant, KeyTrialRequest.Scope) = state.queue.removeFirst()
+        let trial: KeyTrialState.Trial = state.queue.removeFirst()
+        let variant: KeyVariant = trial.variant
         var history: KeyTrialState.History =
             state.history[variant] ?? KeyTrialState.History(endedAt: moment.now)
-        (history.endedAt, history.isQuestioned) = (moment.now, false)
+        // Refusals that were not tried again keep their age.
+        let keepsRefusals: Bool =
+            trial.skipsReplication
+            && catalog.profile(of: name).keys?.entry(for: variant)?.replicationRefusals.isEmpty == false
+        if !keepsRefusals { history.endedAt = moment.now }
+        if !trial.skipsReplication { history.isQuestioned = false }
         history.doubts += 1
-        if scope == .uses { history.usesTriedAt = moment.now }
+        if trial.scope == .uses { history.usesTriedAt = moment.now }
         switch result {
         case .success(.hsm(.triedKey(let entry, _))) where catalog.endpoints[name]?.fault == nil:
             // Nodes can have different versions of the module.
@@ -152,16 +186,17 @@ extension KeyCustody {
             endpoints[name]?.keyTrials.history[variant]?.isQuestioned = true
             return
         }
-        queueTrial(of: variant, .replication, on: name)
+        queueTrial(of: variant, .replication, on: name, concernsOnlyUses: false)
     }
 
     mutating func take(_ refusal: RefusedCall, from name: EndpointName) {
         // With one HSM there is no route to choose.
         guard catalog.presentEndpoints.count > 1 else { return }
-        for variant in variants(behind: refusal) {
+        for variant in variants(behind: refusal)
+        where !avoidsGeneration(of: variant) || catalog.profile(of: name).allows(.import, variant) {
             let triedAt: Instant? = endpoints[name]?.keyTrials.history[variant]?.usesTriedAt
             if triedAt.map({ moment.now - $0 >= Self.useTrialPause }) != false {
-                queueTrial(of: variant, .uses, on: name)
+                queueTrial(of: variant, .uses, on: name, concernsOnlyUses: true)
             }
         }
     }
@@ -179,4 +214,8 @@ extension KeyCustody {
         }
         return variants
     }
+}
+
+extension KeyCapabilities {
+    fileprivate var replicationRefusals: [Refusal] { refusals.filter { $0.capability.use == nil } }
 }

@@ -43,7 +43,7 @@ final class KeyTrial {
         usesTokenObjects =
             request.usesTokenObjects && !request.profile.has(.noDestroy)
             && !request.profile.has(.invalidation)
-        result = KeyCapabilities(request.variant)
+        result = request.replication ?? KeyCapabilities(request.variant)
         objects = TrialObjects(hsm, usesTokenObjects: usesTokenObjects)
     }
 
@@ -184,6 +184,11 @@ final class KeyTrial {
     /// Returns a key for the remaining trials, if the HSM can have one.
     private func tryReplication() throws -> TrialKey? {
         if request.profile.level != .keeps { try step("find the transport key", findDestination) }
+        guard request.replication == nil else {
+            let imported: TrialKey? = try firstKey(importSample).key
+            importsSample = imported != nil
+            return imported
+        }
         let generated: Outcome = try firstKey(generate)
         generates = generated.key != nil
         // A token that exchanges no keys may only lack session objects.

@@ -70,11 +70,17 @@ extension DataWorker {
 
     /// Some HSMs allow only sensitive keys. That makes no difference to a key that is not extractable, or that
     /// another HSM can restore from its package, so the application reads what it would on any other route.
+    /// - Throws: If that takes the value, so that the provider asks another HSM or reports an outage.
     func hideForcedSensitivity(
         in results: inout [OperationReply.AttributeResult], of key: ObjectHandle, _ owned: DataClient.Owned
     ) throws {
-        guard owned.mayBeForcedSensitive, owned.rules.forbids(CKA.SENSITIVE),
-            let index = results.firstIndex(where: { $0.type == CKA.SENSITIVE && $0.value == [1] }),
+        guard owned.mayBeForcedSensitive, owned.rules.forbids(CKA.SENSITIVE) else { return }
+        if results.contains(where: \.isSensitive), owned.sealedPackage != nil, !owned.rules.hidesValue,
+            templateDefaults != nil, try ownSession().session.attribute(.sensitive, of: key) == true
+        {
+            throw DataRefusal(.deviceError, "this HSM allows only a sensitive copy of the readable key")
+        }
+        guard let index = results.firstIndex(where: { $0.type == CKA.SENSITIVE && $0.value == [1] }),
             try owned.rules.forbids(CKA.EXTRACTABLE) || owned.sealedPackage != nil
                 || ownSession().session.attribute(.extractable, of: key) == false
         else { return }

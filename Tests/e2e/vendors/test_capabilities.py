@@ -7,6 +7,7 @@ import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.makes.scenario import ROTATION_SECONDS
+from e2e.makes.variants import RSA2048
 from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
@@ -85,6 +86,17 @@ def test_public_key_waits_for_the_only_capable_hsm(cluster):
     cluster.json("endpoints", "qualify", "hsm-b", "--key-type=p384")
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     wait_for("the outage", lambda: outcome(cms.verify, "ECDSA", public, signature) == "DEVICE_ERROR")
+
+
+@pytest.mark.long
+@hsms(TWO | {"hsm-b": "no-sha512"})
+def test_refused_call_does_not_make_an_hsm_generate_an_rsa_key(cluster):
+    cms = connect(cluster)
+    key = RSA2048.generate(cms, TOKEN=True, LABEL=b"signer")
+    before = cluster.calls("hsm-b").count("C_GenerateKeyPair")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the trial", lambda: outcome(cms.sign, key.handle, "SHA512_RSA_PKCS") == "DEVICE_ERROR")
+    assert cluster.calls("hsm-b").count("C_GenerateKeyPair") == before
 
 
 @pytest.mark.long
@@ -214,6 +226,40 @@ def test_extractable_session_key_is_used_on_one_make_and_read_on_the_other(clust
             assert software_encrypt(cms.get(key, "VALUE"), BLOCK) == cms.encrypt(key, BLOCK)
             assert cms.flags(key, "SENSITIVE") == [False]
             time.sleep(ROTATION_SECONDS)
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"}, change=only_first_endpoint)
+def test_readable_session_key_is_not_called_sensitive_during_an_outage(cluster):
+    cluster.cli("endpoints", "check", "hsm-a", ok=None)
+    cluster.json("endpoints", "add", "hsm-b", *cluster.definition("hsm-b", "hsm-b"))
+    cluster.await_service()
+    cms, template = connect(cluster), AES | {"VALUE_LEN": 16, "ENCRYPT": True, "EXTRACTABLE": True}
+    cluster.order("hsm-b", "C_GenerateKey 0x32")
+    key = cms("C_GenerateKey", KEY_GENERATION, template, Words())
+    cluster.order("hsm-b")
+    value = cms.get(key, "VALUE")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(cms.get, key, "VALUE") != "OK")
+    for _ in range(20):
+        assert outcome(cms.get, key, "VALUE") == "DEVICE_ERROR"
+        assert cms.encrypt(key, BLOCK) == software_encrypt(value, BLOCK)
+    cluster.json("endpoints", "enable", "hsm-a")
+    wait_for("the value", lambda: outcome(cms.get, key, "VALUE") == "OK")
+    assert cms.get(key, "VALUE") == value
+    cms("C_SetAttributeValue", key, {"SENSITIVE": True})
+    assert outcome(cms.get, key, "VALUE") == "ATTRIBUTE_SENSITIVE"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "no-plain-export"})
+def test_card_key_is_not_called_sensitive_during_an_outage(cluster):
+    cms = connect(cluster)
+    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
+    cms.derive(master)
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(cms.derive, master) != "OK")
+    assert outcome(cms.derive, master) == "DEVICE_ERROR"
 
 
 @pytest.mark.long

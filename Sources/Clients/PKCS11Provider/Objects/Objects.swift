@@ -199,7 +199,7 @@ extension Library {
             references in
             .getAttributes(references[0], types: types)
         }
-        let done = revealing(first, of: object, types, session: session, in: view)
+        let done = try revealing(first, of: object, types, session: session, in: view)
         guard case .attributes(let results) = done.reply.body, results.count == types.count else {
             throw .device
         }

@@ -60,7 +60,7 @@ extension Library {
     func revealing(
         _ first: CompletedCall, of object: SessionObject, _ types: [UInt64], session: UInt64,
         in view: DirectoryView
-    ) -> CompletedCall {
+    ) throws(Refusal) -> CompletedCall {
         func isHidden(_ reply: OperationReply) -> Bool {
             guard case .attributes(let results) = reply.body else { return true }
             guard types == [CKA.VALUE_LEN] else {
@@ -92,7 +92,21 @@ extension Library {
             allowed: EndpointSet.all.subtracting(EndpointSet(first.route)))
         var plan: SingleRequest = SingleRequest { .getAttributes($0[0], types: types) }
         plan.isAdequate = { !isHidden($0) }
-        return (try? run(&call, &plan)) ?? first
+        do throws(CallError) {
+            return try run(&call, &plan)
+        } catch {
+            // CKR_ATTRIBUTE_SENSITIVE would tell the application that its readable key can never be read.
+            guard error.isOutage, types != [CKA.VALUE_LEN],
+                SessionObject.maybeRead(object.recipe.withLock { $0.template })
+            else { return first }
+            let table: RouteTable = view.table
+            let unlike: EndpointSet = EndpointSet(first: table.routes.count).subset {
+                table.make(of: $0) != table.make(of: first.route)
+            }
+            let hasTimedOut: Bool = if case .deadlineExceeded = error.failure { true } else { false }
+            guard !unlike.isEmpty, hasTimedOut || table.active(among: unlike) != unlike else { return first }
+            throw Refusal(error, in: view)
+        }
     }
 
     /// Derives a key that is expected to be read and no more.

@@ -88,6 +88,13 @@ package struct OperationReply: Hashable, Sendable {
         self.body = body
     }
 
+    /// Whether a working HSM cannot serve the request. A vendor's value counts like CKR_GENERAL_ERROR, unless its
+    /// meaning is known.
+    package func isUnsuitable(isKnownValue: Bool) -> Bool {
+        origin.isUnsuitable(
+            returnValue >= CKR.VENDOR_DEFINED && !isKnownValue ? CKR.GENERAL_ERROR : returnValue)
+    }
+
     /// The last reply of a token host that crashes while serving the request. Older clients read it as a lost device
     /// (CKR_DEVICE_REMOVED).
     package static let crashNotice = OperationReply(number: .max, returnValue: CKR.DEVICE_REMOVED)

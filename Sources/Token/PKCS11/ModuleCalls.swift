@@ -36,7 +36,7 @@ package enum ModuleCalls {
     /// The age of the oldest call in progress; 0 if there is none. Time spent beside a search for primes does not
     /// count, because some modules serve one call at a time.
     package static var longestMilliseconds: Int64 {
-        let starts = slots.withLock { $0.map { $0.start.load(ordering: .acquiring) } }.filter { $0 != .max }
+        let starts = callsInProgress.map(\.start)
         let now = Self.now()
         guard let oldest = starts.min(), starts.allSatisfy({ $0 <= now }) else { return 0 }
         return max(0, now - max(oldest, allowanceEnd.load(ordering: .relaxed)))
@@ -44,10 +44,12 @@ package enum ModuleCalls {
 
     /// The function of the oldest call in progress.
     package static var oldestFunction: Function? {
-        slots.withLock { slots in
-            slots.map { (start: $0.start.load(ordering: .acquiring), slot: $0) }.filter { $0.start != .max }
-                .min { $0.start < $1.start }?.slot.function.withLock { $0 }
-        }
+        callsInProgress.min { $0.start < $1.start }?.slot.function.withLock { $0 }
+    }
+
+    private static var callsInProgress: [(start: Int64, slot: Slot)] {
+        slots.withLock { $0 }.map { (start: $0.start.load(ordering: .acquiring), slot: $0) }
+            .filter { $0.start != .max }
     }
 
     /// Has the calling thread of each slow call that succeeds run `observer`. Such a call shows that the HSM works,

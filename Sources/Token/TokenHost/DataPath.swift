@@ -153,11 +153,7 @@ final class DataService: RingService {
     /// Nil if an older node started this token host.
     let policy: KeyPolicyFile?
     private let gate: ServiceGate
-    /// Why the cluster has not created the storage key on these endpoints, and when it is asked again.
-    let storageKeyRejection: Monitor<(until: HostInstant, endpoints: Set<String>, reason: String)?> =
-        Monitor(nil)
-    /// The endpoints at the time of the latest request for the storage key.
-    let storageKeyEndpoints: Monitor<Set<String>> = Monitor([])
+    let storageKeyRequest: Monitor<StorageKeyRequest> = Monitor(StorageKeyRequest())
     let receipts: ResultReceipts
     let proofs: ReplicaProofs
     /// Counts the signatures of cluster keys, for their sample.

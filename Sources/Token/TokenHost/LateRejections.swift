@@ -56,8 +56,7 @@ extension DataWorker {
         -> Bool
     {
         guard reply.isFailure, reply.reason == nil, !CKR.concernsInput(reply.returnValue),
-            reply.origin == .module || reply.returnValue >= CKR.VENDOR_DEFINED
-                || reply.origin.isUnsuitable(reply.returnValue),
+            reply.origin == .module || reply.isUnsuitable(isKnownValue: false),
             !service.saturation.isFailing,
             let input = request.operation.untrustedInput
         else { return false }

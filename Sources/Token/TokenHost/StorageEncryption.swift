@@ -26,6 +26,14 @@ enum StorageKeyState {
     case unavailable(reason: String? = nil)
 }
 
+/// A token host's latest request that the cluster create the storage key.
+struct StorageKeyRequest {
+    /// The endpoints at that time.
+    var endpoints: Set<String> = []
+    /// Why the cluster has not created the key, and when it is asked again.
+    var rejection: (reason: String, until: HostInstant)?
+}
+
 extension DataWorker {
     private static let sealVersion: UInt8 = 1
     private static let saltBytes = 32
@@ -45,26 +53,26 @@ extension DataWorker {
         }
         guard let id = file.current.storageKeyRequest else { return .unavailable() }
         let endpoints: Set<String> = Set(file.current.transportKeys.keys)
-        if let rejection = service.storageKeyRejection.look({ $0 }), HostInstant.now < rejection.until,
-            rejection.endpoints == endpoints
+        if let rejection = service.storageKeyRequest.look({ $0.endpoints == endpoints ? $0.rejection : nil }),
+            HostInstant.now < rejection.until
         {
             return .unavailable(reason: rejection.reason)
         }
         let outcome: ObjectOutcome = service.desk.outcome(of: id, for: ApplicationCaller(user: nil)) {
-            service.storageKeyEndpoints.change { $0 = endpoints }
+            service.storageKeyRequest.change { $0 = StorageKeyRequest(endpoints: endpoints) }
             // The node recognizes the request by its ID and supplies the template.
             return .create([])
         }
         // A refusal waits until it is collected, and may be from before an HSM was added.
         guard case .refused(let value, let cause) = outcome,
-            service.storageKeyEndpoints.look({ $0 == endpoints })
+            service.storageKeyRequest.look({ $0.endpoints == endpoints })
         else { return .pending }
         let reason: String =
             value == CKR.DEVICE_MEMORY
             ? "\(OperationReply.noRoomForStorageKey): \(cause)"
             : "the cluster cannot create the key that encrypts private data: \(cause)"
-        service.storageKeyRejection.change {
-            $0 = (HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds), endpoints, reason)
+        service.storageKeyRequest.change {
+            $0.rejection = (reason, HostInstant.now.adding(milliseconds: Self.storageKeyRetryMilliseconds))
         }
         return .unavailable(reason: reason)
     }

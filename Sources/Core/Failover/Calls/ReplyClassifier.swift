@@ -203,7 +203,7 @@ struct ReplyClassifier {
             // The application's session and operation are intact, whatever has become of the HSM's.
             var error: CallError = error
             error.reply?.returnValue = CKR.DEVICE_ERROR
-            return reply.isUnsuitable(failure)
+            return reply.isUnsuitable(isKnownValue: failure.failureClass != .ambiguous)
                 ? .unsuitable(.isolatedError(CKR.DEVICE_ERROR), error, .normal)
                 : .failed(AttemptOutcome(failure.failureClass, CKR.DEVICE_ERROR), error)
         default: return nil
@@ -214,7 +214,7 @@ struct ReplyClassifier {
         -> ReplyClass
     {
         let value: UInt64 = reply.returnValue
-        if reply.isUnsuitable(failure) {
+        if reply.isUnsuitable(isKnownValue: failure.failureClass != .ambiguous) {
             return .unsuitable(AttemptOutcome(unsuitable: value), error, .normal)
         }
         // What a token host rejects is final, because another may only be behind with a revocation.
@@ -294,12 +294,6 @@ extension CKR {
 extension OperationReply {
     /// A token host of an earlier version could not read the request.
     fileprivate var isFromOutdatedHost: Bool { number == 0 && origin == .tokenHost }
-
-    /// Whether a working HSM cannot serve the request. An unknown value counts like CKR_GENERAL_ERROR.
-    fileprivate func isUnsuitable(_ failure: Classification) -> Bool {
-        let isUnknown: Bool = returnValue >= CKR.VENDOR_DEFINED && failure.failureClass == .ambiguous
-        return origin.isUnsuitable(isUnknown ? CKR.GENERAL_ERROR : returnValue)
-    }
 
     fileprivate var isModuleRejection: Bool { origin == .module && CKR.blamesInput(returnValue) }
 }

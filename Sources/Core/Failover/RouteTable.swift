@@ -209,6 +209,11 @@ package final class RouteTable: Sendable {
         return (eligible.intersection(routes(withMakeOf: oldest)), endpoint(oldest).importsKeys)
     }
 
+    /// The routes to the HSMs that are known to reveal the values of readable keys.
+    package var revealingRoutes: EndpointSet {
+        EndpointSet(first: routes.count).subset { endpoints[routes[$0].endpoint].revealsKeys }
+    }
+
     package func make(of route: Int) -> UInt64 { endpoints[routes[route].endpoint].make }
 
     /// The routes to all HSMs of this one's make.

@@ -18,6 +18,8 @@ extension Directory.Endpoint {
             && !entries.contains {
                 profile.allows(.generate, $0.variant) && !profile.allows(.import, $0.variant)
             }
+        revealsKeys =
+            profile.restrictions != nil && profile.level == .derives && !profile.has(.noReadableKeys)
         make = entries.last?.revision.map { FNV1a.hash(($0 + restrictions.joined()).utf8) } ?? 0
         parity = entries.entry(for: .defaultMasterKey)?.parity
         capabilities = []

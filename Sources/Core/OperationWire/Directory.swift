@@ -86,6 +86,8 @@ package struct Directory: Hashable, Sendable {
         package var rank: UInt64 = .max
         /// False if it could generate some session key itself that it cannot receive from another HSM.
         package var importsKeys: Bool = true
+        /// It has shown that it lets applications read the value of a key that is not sensitive.
+        package var revealsKeys: Bool = false
         /// Nil if unknown.
         package var parity: ParityConvention?
         /// The uses that it has refused in trials.

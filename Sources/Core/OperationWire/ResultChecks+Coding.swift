@@ -33,6 +33,9 @@ extension Directory.Key {
         if endpoints.contains(where: { $0.make != 0 || !$0.capabilities.isEmpty }) {
             carried.append(ObjectAttribute(CKA.ALLOWED_MECHANISMS, endpoints.encodedCapabilities))
         }
+        if endpoints.contains(where: \.revealsKeys) {
+            carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map { $0.revealsKeys ? 1 : 0 }))
+        }
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
             length: 0, flags: [.isPrivate],
@@ -42,6 +45,10 @@ extension Directory.Key {
     func readNewerMembers(into endpoints: inout [Directory.Endpoint]) throws(WireError) {
         if let bytes = attributes.first(where: { $0.type == CKA.ALLOWED_MECHANISMS })?.value {
             try endpoints.readCapabilities(from: bytes)
+        }
+        let reveals: [UInt8] = attributes.first { $0.type == CKA.EXTRACTABLE }?.value ?? []
+        for (position, flag) in zip(endpoints.indices, reveals) {
+            endpoints[position].revealsKeys = flag != 0
         }
         guard let bytes = attributes.first(where: { $0.type == CKA.VALUE })?.value else { return }
         let indexes: [UInt64] = try decodeBytes(bytes) { raw throws(WireError) in

@@ -106,6 +106,7 @@ typedef struct {
     unsigned long input_limit;  // see InputLimits.h
     long nanoseconds_per_byte;
     long distance;         // nanoseconds that every call takes
+    long prime_search;     // nanoseconds for which the generation of an RSA key blocks searches and new objects
     long latency;          // nanoseconds that every operation takes besides
     long service;          // nanoseconds that a unit of the modelled HSM is taken by one operation; 0 for no model
     int units;             // how many operations the modelled HSM does at once
@@ -159,6 +160,10 @@ static int understand(const char *line, plan_t *plan) {
     }
     if (strcmp(name, "distance") == 0) {
         plan->distance = (long)(strtod(action, NULL) * 1e6);
+        return 1;
+    }
+    if (strcmp(name, "prime-search") == 0) {
+        plan->prime_search = (long)(strtod(action, NULL) * 1e6);
         return 1;
     }
     if (strcmp(name, "input-limit") == 0) {
@@ -414,6 +419,18 @@ static int is_stored(const CK_ATTRIBUTE *template, CK_ULONG count) {
     return 0;
 }
 
+// Returns whether it has taken time.
+static int search_for_primes(const CK_MECHANISM *mechanism) {
+    pthread_rwlock_rdlock(&lock);
+    long duration = plan.prime_search;
+    pthread_rwlock_unlock(&lock);
+    if (duration == 0 || mechanism == NULL || mechanism->mechanism != CKM_RSA_PKCS_KEY_PAIR_GEN) return 0;
+    pthread_mutex_lock(&listing);
+    sleep_until(now() + duration);
+    pthread_mutex_unlock(&listing);
+    return 1;
+}
+
 static CK_RV faulty_C_GetInfo(CK_INFO *info) {
     CK_RV result = real.C_GetInfo(info);
     static const char manufacturer[sizeof info->manufacturerID + 1] = "HSMCluster tests                ";
@@ -492,7 +509,7 @@ ENDING(C_Verify, (S, IN(data), IN(signature)), (session, data, data_length, sign
        (session, data, data_length, signature, signature_length))
 LISTING(C_GenerateKey, 1, is_stored(template, count), (S, MECHANISM, TEMPLATE, CK_OBJECT_HANDLE *key),
        (session, mechanism, template, count, key))
-LISTING(C_GenerateKeyPair, 1, is_stored(template, count) || is_stored(other, others),
+LISTING(C_GenerateKeyPair, 1, search_for_primes(mechanism) || is_stored(template, count) || is_stored(other, others),
        (S, MECHANISM, TEMPLATE, CK_ATTRIBUTE *other, CK_ULONG others, CK_OBJECT_HANDLE *one, CK_OBJECT_HANDLE *two),
        (session, mechanism, template, count, other, others, one, two))
 FAULTY(C_WrapKey, 1, session, (S, MECHANISM, CK_OBJECT_HANDLE wrapping, KEY, OUT(output)),

@@ -4,6 +4,7 @@
 and no object may leak. A failing seed prints its quirks and violations; repeat it with --seed N --seeds 1.
 """
 
+import contextlib
 import random
 
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from e2e.makes.alone import measure
 from e2e.makes.scenario import Scenario
 from e2e.makes.tokens import SESSIONS
-from e2e.makes.variants import MASTER, PAIRS, SECRETS
+from e2e.makes.variants import MASTER, PAIRS, RSA2048, SECRETS
 from e2e.support.cryptoki import TokenError
 
 NAMES = ["hsm-a", "hsm-b", "hsm-c"]
@@ -26,11 +27,22 @@ def pytest_generate_tests(metafunc):
     metafunc.parametrize("seed", seeds)
 
 
+@contextlib.contextmanager
+def slow_prime_searches(scenario):
+    """A call exceeds its deadline if the cluster generates an RSA key in the background."""
+    for name in scenario.names if RSA2048 in scenario.variants else ():
+        scenario.cluster.order(name, "prime-search 2500")
+    yield
+    for name in scenario.names:
+        scenario.cluster.order(name)
+
+
 def work(scenario, qualifies_first):
     if qualifies_first:
         scenario.qualify()
-    scenario.create_keys()
-    scenario.use_keys()
+    with slow_prime_searches(scenario):
+        scenario.create_keys()
+        scenario.use_keys()
     scenario.qualify()
     scenario.check_predictions()
 

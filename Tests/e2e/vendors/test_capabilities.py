@@ -263,6 +263,19 @@ def test_card_key_is_not_called_sensitive_during_an_outage(cluster):
 
 
 @pytest.mark.long
+@hsms({"hsm-a": "no-plain-export no-plain-import", "hsm-b": "no-plain-export"})
+def test_card_key_that_no_hsm_reveals_stays_sensitive_during_an_outage(cluster):
+    cms = connect(cluster)
+    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
+    assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: not cluster.endpoint_status("hsm-a")["inService"])
+    for _ in range(10):
+        assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
+        time.sleep(ROTATION_SECONDS)
+
+
+@pytest.mark.long
 @hsms({"hsm-a": "", "hsm-b": "no-private-wrap"})
 def test_status_names_the_lack_of_a_second_exporter(cluster):
     cluster.json("keys", "generate", "signer", "--type=p256")

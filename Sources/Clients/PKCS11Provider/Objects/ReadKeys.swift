@@ -96,16 +96,17 @@ extension Library {
             return try run(&call, &plan)
         } catch {
             // CKR_ATTRIBUTE_SENSITIVE would tell the application that its readable key can never be read.
-            guard error.isOutage, types != [CKA.VALUE_LEN],
+            let revealing: EndpointSet = view.table.revealingRoutes
+            guard types != [CKA.VALUE_LEN], !revealing.isEmpty, !revealing.contains(first.route),
                 SessionObject.maybeRead(object.recipe.withLock { $0.template })
             else { return first }
-            let table: RouteTable = view.table
-            let unlike: EndpointSet = EndpointSet(first: table.routes.count).subset {
-                table.make(of: $0) != table.make(of: first.route)
+            switch error.failure {
+            // The error's reply may be the refusal of a third HSM.
+            case .deadlineExceeded, .busy, .allFailed: throw Refusal(CallError(error.failure), in: view)
+            default:
+                guard view.table.active(among: revealing).isEmpty else { return first }
+                throw Refusal(CKR_DEVICE_ERROR, "no HSM that reveals the values of keys is available")
             }
-            let hasTimedOut: Bool = if case .deadlineExceeded = error.failure { true } else { false }
-            guard !unlike.isEmpty, hasTimedOut || table.active(among: unlike) != unlike else { return first }
-            throw Refusal(error, in: view)
         }
     }
 

@@ -24,7 +24,9 @@ extension KeyCustody {
                 let obstacle =
                     copy == nil || failure.isFinal
                     ? nil : catalog.profile(of: name).obstacle(to: .import, key.variant)
-                parts.append("\(name): \(obstacle ?? failure.detail)")
+                let source: EndpointName? = copy?.failedStage == .exporting ? copy?.source : nil
+                parts.append(
+                    "\(name): \(obstacle ?? failure.detail + (source.map { " on \($0)" } ?? ""))")
             } else if !catalog.lacks(key, on: name) {
                 continue
             } else if isBlocked(key, on: name, work) {
@@ -118,14 +120,20 @@ extension KeyCustody {
             || key.verifiedEndpoints.contains { !catalog.otherPaths(of: $0).isEmpty }
     }
 
-    /// The origin's failure, if it has refused every copy that was started, or each was repeatedly wrong.
-    private func exportRefusal(of key: ManagedKey) -> StepFailure? {
+    /// The origin's failure, if it has refused every copy that was started, or each was repeatedly wrong. Other repeated
+    /// errors of its export count while an origin remains that has not failed.
+    private func exportRefusal(of key: ManagedKey, _ work: KeyWork) -> StepFailure? {
         let started = catalog.presentEndpoints.compactMap {
             copies[CopyKey(operation: key.operation, endpoint: $0)]
         }.filter { $0.identity == key.generated?.identity }
-        let isRefused = started.allSatisfy {
-            !$0.isUnderWay
-                && ($0.wrongKeys > 2 || $0.failedStage == .exporting && $0.failure?.isFinal == true)
+        func hasOtherOrigin() -> Bool {
+            origins(of: key).contains { $0 != key.generated?.endpoint && work.failures[$0] == nil }
+        }
+        let isRefused = started.allSatisfy { copy in
+            guard !copy.isUnderWay, let failure = copy.failure else { return false }
+            return copy.wrongKeys > 2
+                || copy.failedStage == .exporting
+                    && (failure.isFinal || failure.repetitions > 2 && hasOtherOrigin())
         }
         return isRefused ? started.first?.failure : nil
     }
@@ -189,7 +197,7 @@ extension KeyCustody {
                 startScan(name)
             }
         } else if key.sealed == nil, key.importedCheckValue == nil, verified == [generated.endpoint],
-            let refusal = exportRefusal(of: key)
+            let refusal = exportRefusal(of: key, work)
         {
             works[key.operation]?.failures[generated.endpoint] = refusal
             return discard(generated, of: key)

@@ -82,7 +82,9 @@ extension KeyCustody {
         let vault = key.sealed == nil ? [] : [EndpointName.vault]
         let sources = vault + self.sources(of: key, for: target)
         let mayNotLeave = sources.isEmpty || copy.failure?.failure.isPolicyRefusal == true
-        if mayNotLeave || copy.wrongKeys % 2 == 1, let wrapped = package(of: key, for: target) {
+        if mayNotLeave || copy.failedStage == .exporting || copy.wrongKeys % 2 == 1,
+            let wrapped = package(of: key, for: target)
+        {
             guard let isSource = canBeSource ? staysWrappable(key, on: target) : false else { return }
             return begin(
                 .importing, placing(key, generated, wrapped, copyKey, isExtractable: isSource),

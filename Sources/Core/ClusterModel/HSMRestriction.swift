@@ -40,7 +40,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .noOAEPWithSHA1: "keys can be exchanged only with HSMs that support RSA-OAEP with SHA-256"
         case .alwaysPrivate: "public keys are created as private objects"
         case .alwaysModifiable: "replicas and the transport key remain modifiable"
-        case .noCopy: "only extractable keys can be adopted"
+        case .noCopy: "a key can be adopted only if this HSM can wrap and unwrap it"
         case .uniqueID: "the cluster does not need duplicate IDs"
         case .noTokenKeys: "no key can be generated on this HSM"
         case .noDestroy: "destroyed keys and orphans remain on this HSM"

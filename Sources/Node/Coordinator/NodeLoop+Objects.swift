@@ -129,6 +129,15 @@ extension NodeLoop {
             if case .importObject = request, case .refused(.catalog(.outOfBounds(let reason))) = reply {
                 return done(.refused(returnValue: CKR.ACTION_PROHIBITED, reason: reason))
             }
+            // Not CKR_MECHANISM_INVALID, which would make the provider try every other HSM.
+            if case .importObject = request, case .refused(.catalog(.objectRefused(.mechanism))) = reply {
+                return done(
+                    .refused(
+                        returnValue: CKR.ACTION_PROHIBITED,
+                        reason:
+                            "too few HSMs can hold replicas of such a key; see 'hsmcluster endpoints qualify'"
+                    ))
+            }
             if case .refused(.generationFailed(_, EndpointFailure.crashLimitReason)) = reply {
                 self.recordCrash("key creation", by: origin)
             }

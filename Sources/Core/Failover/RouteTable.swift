@@ -202,17 +202,18 @@ package final class RouteTable: Sendable {
 
     /// The routes to the make of the oldest HSM among these, and whether that HSM imports keys.
     package func oldestMake(among eligible: EndpointSet) -> (routes: EndpointSet, importsKeys: Bool) {
-        func endpoint(_ route: Int) -> Directory.Endpoint { endpoints[routes[route].endpoint] }
-        guard let oldest = eligible.min(by: { endpoint($0).rank < endpoint($1).rank }) else {
+        guard let oldest = eligible.min(by: { endpoint(of: $0).rank < endpoint(of: $1).rank }) else {
             return (eligible, true)
         }
-        return (eligible.intersection(routes(withMakeOf: oldest)), endpoint(oldest).importsKeys)
+        return (eligible.intersection(routes(withMakeOf: oldest)), endpoint(of: oldest).importsKeys)
     }
 
     /// The routes to the HSMs that are known to reveal the values of readable keys.
     package var revealingRoutes: EndpointSet {
-        EndpointSet(first: routes.count).subset { endpoints[routes[$0].endpoint].revealsKeys }
+        EndpointSet(first: routes.count).subset { endpoint(of: $0).revealsKeys }
     }
+
+    package func endpoint(of route: Int) -> Directory.Endpoint { endpoints[routes[route].endpoint] }
 
     package func make(of route: Int) -> UInt64 { endpoints[routes[route].endpoint].make }
 

@@ -28,6 +28,12 @@ extension Directory.Endpoint {
         }
     }
 
+    /// Zero means the defaults, which a directory of an earlier version implies.
+    var flags: UInt8 {
+        get { (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) }
+        set { (revealsKeys, combinesKeys) = (newValue & 1 != 0, newValue & 2 == 0) }
+    }
+
     fileprivate mutating func add(_ use: MechanismUse, _ variant: KeyVariant) {
         if capabilities.last?.variant != variant { capabilities.append(KeyCapabilities(variant)) }
         capabilities[capabilities.count - 1].refusals.append(KeyCapabilities.Refusal(.use(use), reason: ""))

@@ -88,6 +88,8 @@ package struct Directory: Hashable, Sendable {
         package var importsKeys: Bool = true
         /// It has shown that it lets applications read the value of a key that is not sensitive.
         package var revealsKeys: Bool = false
+        /// False if it lists no mechanism that wraps, unwraps or derives, so that no call has two keys.
+        package var combinesKeys: Bool = true
         /// Nil if unknown.
         package var parity: ParityConvention?
         /// The uses that it has refused in trials.

@@ -33,8 +33,8 @@ extension Directory.Key {
         if endpoints.contains(where: { $0.make != 0 || !$0.capabilities.isEmpty }) {
             carried.append(ObjectAttribute(CKA.ALLOWED_MECHANISMS, endpoints.encodedCapabilities))
         }
-        if endpoints.contains(where: \.revealsKeys) {
-            carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map { $0.revealsKeys ? 1 : 0 }))
+        if endpoints.contains(where: { $0.flags != 0 }) {
+            carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map(\.flags)))
         }
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
@@ -46,10 +46,8 @@ extension Directory.Key {
         if let bytes = attributes.first(where: { $0.type == CKA.ALLOWED_MECHANISMS })?.value {
             try endpoints.readCapabilities(from: bytes)
         }
-        let reveals: [UInt8] = attributes.first { $0.type == CKA.EXTRACTABLE }?.value ?? []
-        for (position, flag) in zip(endpoints.indices, reveals) {
-            endpoints[position].revealsKeys = flag != 0
-        }
+        let flags: [UInt8] = attributes.first { $0.type == CKA.EXTRACTABLE }?.value ?? []
+        for (position, byte) in zip(endpoints.indices, flags) { endpoints[position].flags = byte }
         guard let bytes = attributes.first(where: { $0.type == CKA.VALUE })?.value else { return }
         let indexes: [UInt64] = try decodeBytes(bytes) { raw throws(WireError) in
             var (reader, indexes): (ByteReader, [UInt64]) = (ByteReader(raw), [])

@@ -295,6 +295,8 @@ extension DirectoryPublisher {
             directory.endpoints[position].setCapabilities(
                 node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
                 sharesWraps: node.catalog.sharesWrapsWithExporters(name))
+            directory.endpoints[position].combinesKeys =
+                listed(by: name)?.contains { $0.flags & (CKF.WRAP | CKF.UNWRAP | CKF.DERIVE) != 0 } ?? true
         }
         directory.resultChecks = configuration.resultChecks
         directory.vendorMechanisms = offered.definitions

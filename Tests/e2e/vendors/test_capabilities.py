@@ -229,53 +229,6 @@ def test_extractable_session_key_is_used_on_one_make_and_read_on_the_other(clust
 
 
 @pytest.mark.long
-@hsms({"hsm-a": "", "hsm-b": "always-sensitive"}, change=only_first_endpoint)
-def test_readable_session_key_is_not_called_sensitive_during_an_outage(cluster):
-    cluster.cli("endpoints", "check", "hsm-a", ok=None)
-    cluster.json("endpoints", "add", "hsm-b", *cluster.definition("hsm-b", "hsm-b"))
-    cluster.await_service()
-    cms, template = connect(cluster), AES | {"VALUE_LEN": 16, "ENCRYPT": True, "EXTRACTABLE": True}
-    cluster.order("hsm-b", "C_GenerateKey 0x32")
-    key = cms("C_GenerateKey", KEY_GENERATION, template, Words())
-    cluster.order("hsm-b")
-    value = cms.get(key, "VALUE")
-    cluster.json("endpoints", "drain", "hsm-a", "--yes")
-    wait_for("the outage", lambda: outcome(cms.get, key, "VALUE") != "OK")
-    for _ in range(20):
-        assert outcome(cms.get, key, "VALUE") == "DEVICE_ERROR"
-        assert cms.encrypt(key, BLOCK) == software_encrypt(value, BLOCK)
-    cluster.json("endpoints", "enable", "hsm-a")
-    wait_for("the value", lambda: outcome(cms.get, key, "VALUE") == "OK")
-    assert cms.get(key, "VALUE") == value
-    cms("C_SetAttributeValue", key, {"SENSITIVE": True})
-    assert outcome(cms.get, key, "VALUE") == "ATTRIBUTE_SENSITIVE"
-
-
-@pytest.mark.long
-@hsms({"hsm-a": "", "hsm-b": "no-plain-export"})
-def test_card_key_is_not_called_sensitive_during_an_outage(cluster):
-    cms = connect(cluster)
-    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
-    cms.derive(master)
-    cluster.json("endpoints", "drain", "hsm-a", "--yes")
-    wait_for("the outage", lambda: outcome(cms.derive, master) != "OK")
-    assert outcome(cms.derive, master) == "DEVICE_ERROR"
-
-
-@pytest.mark.long
-@hsms({"hsm-a": "no-plain-export no-plain-import", "hsm-b": "no-plain-export"})
-def test_card_key_that_no_hsm_reveals_stays_sensitive_during_an_outage(cluster):
-    cms = connect(cluster)
-    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
-    assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
-    cluster.json("endpoints", "drain", "hsm-a", "--yes")
-    wait_for("the outage", lambda: not cluster.endpoint_status("hsm-a")["inService"])
-    for _ in range(10):
-        assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
-        time.sleep(ROTATION_SECONDS)
-
-
-@pytest.mark.long
 @hsms({"hsm-a": "", "hsm-b": "no-private-wrap"})
 def test_status_names_the_lack_of_a_second_exporter(cluster):
     cluster.json("keys", "generate", "signer", "--type=p256")

@@ -195,9 +195,14 @@ extension Library {
             return types.map { $0 == CKA.VALUE ? .sensitive : others.removeFirst() }
         }
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
-        let first = try perform(ProviderCall(session: session, view: view, keys: [.session(object)])) {
-            references in
-            .getAttributes(references[0], types: types)
+        let first: CompletedCall
+        do throws(Refusal) {
+            first = try perform(ProviderCall(session: session, view: view, keys: [.session(object)])) {
+                .getAttributes($0[0], types: types)
+            }
+        } catch {
+            throw error.cause?.isKeyRefusal == true
+                ? Refusal(CKR_DEVICE_ERROR, "no available HSM accepts this session key") : error
         }
         let done = try revealing(first, of: object, types, session: session, in: view)
         guard case .attributes(let results) = done.reply.body, results.count == types.count else {

@@ -98,7 +98,7 @@ extension Library {
             // CKR_ATTRIBUTE_SENSITIVE would tell the application that its readable key can never be read.
             let revealing: EndpointSet = view.table.revealingRoutes
             guard types != [CKA.VALUE_LEN], !revealing.isEmpty, !revealing.contains(first.route),
-                SessionObject.maybeRead(object.recipe.withLock { $0.template })
+                isReadable(object, session: session, in: view)
             else { return first }
             switch error.failure {
             // The error's reply may be the refusal of a third HSM.
@@ -108,6 +108,14 @@ extension Library {
                 throw Refusal(CKR_DEVICE_ERROR, "no HSM that reveals the values of keys is available")
             }
         }
+    }
+
+    private func isReadable(_ object: SessionObject, session: UInt64, in view: DirectoryView) -> Bool {
+        if SessionObject.maybeRead(object.recipe.withLock { $0.template }) { return true }
+        let flags: [AttributeAnswer]? = try? attributes(
+            of: object, [CKA.SENSITIVE, CKA.EXTRACTABLE], session: session, in: view)
+        guard case .value([0])? = flags?.first, case .value([1])? = flags?.last else { return false }
+        return true
     }
 
     /// Derives a key that is expected to be read and no more.

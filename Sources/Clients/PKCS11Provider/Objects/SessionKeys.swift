@@ -52,15 +52,18 @@ extension Library {
         guard flat.sources.isEmpty else { throw .parameter }
         let generation = KeyGeneration(flat.mechanism, publicTemplate: publicTemplate, template: template)
         let host = generations.withLock { $0.preferredHost() }
-        let neighbour = view.endpoints.firstIndex { $0.name == host }.map { EndpointSet($0) }
+        let neighbour: Int? = view.endpoints.firstIndex { $0.name == host }.flatMap {
+            view.table.endpoint(of: $0).combinesKeys ? $0 : nil
+        }
         var call: ProviderCall = ProviderCall(
             session: session.handle, view: view, mechanism: FlatMechanism(mechanism: generation.mechanism))
-        call.preferred = neighbour ?? generators(for: call)
+        call.preferred = firstChoice(for: call, beside: neighbour)
         var made: GeneratedKey = try generate(generation, by: call)
         // A hedged or deferred request ignores the preference. The key is then generated again, because it may be
         // unable to reach the mechanisms and keys of the preferred token host.
         for _ in view.directory.endpoints {
-            let ready: EndpointSet? = made.isPackaged ? nil : neighbour.map { view.table.active(among: $0) }
+            let ready: EndpointSet? =
+                made.isPackaged ? nil : neighbour.map { view.table.active(among: EndpointSet($0)) }
             guard let better = ready ?? generators(for: call), !better.isEmpty, !better.contains(made.route)
             else { break }
             var other: ProviderCall = call
@@ -79,15 +82,32 @@ extension Library {
         return made.objects
     }
 
+    /// A key need not be generated beside an unpackaged one if it can be sent there later. It would otherwise be limited
+    /// to the mechanisms of whichever HSM has stood in during an outage.
+    private func firstChoice(for call: ProviderCall, beside neighbour: Int?) -> EndpointSet? {
+        guard let route = neighbour else { return generators(for: call) }
+        let table: RouteTable = call.view.table
+        guard table.endpoint(of: route).importsKeys, let best = generators(for: call), !best.contains(route),
+            !best.intersection(packagingRoutes(for: call)).isEmpty
+        else { return EndpointSet(route) }
+        return best
+    }
+
+    /// The routes to the makes whose latest such key had a package, or that have not generated one yet.
+    private func packagingRoutes(for call: ProviderCall) -> EndpointSet {
+        let mechanism: UInt64? = call.mechanism?.mechanism.type
+        let unpackaging: Set<UInt64> =
+            generations.withLock { history in mechanism.flatMap { history.unpackagingMakes[$0] } } ?? []
+        return call.eligibleRoutes.subset { !unpackaging.contains(call.view.table.make(of: $0)) }
+    }
+
     /// The routes that may package such a key. The key has to reach the oldest make, or adding an HSM could break a
     /// call that has worked, so it is generated there if it cannot be sent there. Nil if all routes are alike.
     private func generators(for call: ProviderCall) -> EndpointSet? {
-        guard let mechanism = call.mechanism?.mechanism.type else { return nil }
-        let unpackaging: Set<UInt64> = generations.withLock { $0.unpackagingMakes[mechanism] } ?? []
         let table: RouteTable = call.view.table
         // Waiting for a token host that is not ready would be worse than a key with fewer mechanisms.
         let eligible: EndpointSet = table.active(among: call.eligibleRoutes)
-        let packaging: EndpointSet = eligible.subset { !unpackaging.contains(table.make(of: $0)) }
+        let packaging: EndpointSet = eligible.intersection(packagingRoutes(for: call))
         let oldest: (routes: EndpointSet, importsKeys: Bool) = table.oldestMake(among: eligible)
         let best: EndpointSet = packaging.isEmpty || !oldest.importsKeys ? oldest.routes : packaging
         return best == eligible ? nil : best

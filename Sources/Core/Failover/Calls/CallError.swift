@@ -82,6 +82,8 @@ package struct CallError: Error, Hashable, Sendable {
     package var mayHaveEffect: Bool = false
     /// The error is that of one route, and another has not reported the outcome of the change.
     package var isOutcomeUnknown: Bool = false
+    /// The error is an HSM's refusal to create a session key that an unavailable HSM of another make may accept.
+    package var isKeyRefusal: Bool = false
 
     package init(_ failure: CallFailure, reply: ErrorReply? = nil) {
         self.failure = failure

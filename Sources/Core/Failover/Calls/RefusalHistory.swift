@@ -51,10 +51,13 @@ struct RefusalHistory {
         }
         guard !hasOtherError else { return error }
         if let predicted, capable.isEmpty { return predicted }
-        // The provider's own calls, such as a fingerprint, have no mechanism, and try another way after a refusal.
-        guard call.mechanism != nil else { return error }
         let mayBeServed: Bool =
             !unlike(lackingMechanism).isEmpty && !lackingKeys.union(lackingMechanism).isEmpty
-        return mayBeServed && error.isAboutRequest ? CallError(.deviceError) : error
+        guard mayBeServed, error.isAboutRequest else { return error }
+        if call.mechanism != nil { return CallError(.deviceError) }
+        // The provider's own calls, such as a fingerprint, have no mechanism, and try another way after a refusal.
+        var error: CallError = error
+        error.isKeyRefusal = lackingMechanism.isEmpty && error.reply?.origin == .module
+        return error
     }
 }

@@ -1,0 +1,134 @@
+"""The failure of one HSM in a cluster of several makes causes no permanent error, and no lasting loss of function."""
+
+import os
+import time
+
+import pytest
+
+from e2e.makes.scenario import ROTATION_SECONDS
+from e2e.support.commands import eventually, wait_for
+from e2e.support.cryptoki import Mechanism, Words
+from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
+from e2e.vendors.cms import connect
+from e2e.vendors.test_capabilities import check_macs_of_generated_keys, only_first_endpoint
+from e2e.vendors.test_policies import THREE, TWO, hsms
+
+READABLE = AES | {"VALUE_LEN": 16, "ENCRYPT": True, "SENSITIVE": False, "EXTRACTABLE": True}
+
+
+def add_younger(cluster, *names):
+    # HSMs are ranked by their first trial.
+    cluster.cli("endpoints", "check", "hsm-a", ok=None)
+    for name in names:
+        cluster.json("endpoints", "add", name, *cluster.definition(name, name))
+    cluster.await_service()
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"}, change=only_first_endpoint)
+def test_readable_session_key_is_not_called_sensitive_during_an_outage(cluster):
+    add_younger(cluster, "hsm-b")
+    cms, template = connect(cluster), AES | {"VALUE_LEN": 16, "ENCRYPT": True, "EXTRACTABLE": True}
+    # The first key makes the cluster create the storage key, which the fault would keep from hsm-b.
+    cms("C_GenerateKey", KEY_GENERATION, template, Words())
+    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
+    cluster.order("hsm-b", "C_GenerateKey 0x32")
+    key = cms("C_GenerateKey", KEY_GENERATION, template, Words())
+    cluster.order("hsm-b")
+    value = cms.get(key, "VALUE")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(cms.get, key, "VALUE") != "OK")
+    for _ in range(20):
+        assert outcome(cms.get, key, "VALUE") == "DEVICE_ERROR"
+        assert cms.encrypt(key, BLOCK) == software_encrypt(value, BLOCK)
+    cluster.json("endpoints", "enable", "hsm-a")
+    wait_for("the value", lambda: outcome(cms.get, key, "VALUE") == "OK")
+    assert cms.get(key, "VALUE") == value
+    cms("C_SetAttributeValue", key, {"SENSITIVE": True})
+    assert outcome(cms.get, key, "VALUE") == "ATTRIBUTE_SENSITIVE"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "no-plain-export"})
+def test_card_key_is_not_called_sensitive_during_an_outage(cluster):
+    cms = connect(cluster)
+    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
+    cms.derive(master)
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(cms.derive, master) != "OK")
+    assert outcome(cms.derive, master) == "DEVICE_ERROR"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "no-plain-export no-plain-import", "hsm-b": "no-plain-export"})
+def test_card_key_that_no_hsm_reveals_stays_sensitive_during_an_outage(cluster):
+    cms = connect(cluster)
+    master = cms.generate("CMS MK 01", DERIVE=True, ENCRYPT=True)
+    assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: not cluster.endpoint_status("hsm-a")["inService"])
+    for _ in range(10):
+        assert outcome(cms.derive, master) == "ATTRIBUTE_SENSITIVE"
+        time.sleep(ROTATION_SECONDS)
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
+def test_attributes_of_a_key_that_only_the_failed_hsm_accepts(cluster):
+    cms = connect(cluster)
+    base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
+    key = cms("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK))), base, READABLE, Words())
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(cms.encrypt, key) == "DEVICE_ERROR")
+    assert outcome(cms.get, key, "VALUE") == "DEVICE_ERROR"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "always-sensitive", "hsm-b": "", "hsm-c": "generate-only"})
+def test_later_keys_do_not_follow_to_an_hsm_that_cannot_combine_keys(cluster):
+    cms = connect(cluster)
+    cluster.order("hsm-b", "C_GenerateKey 0x32")
+    assert outcome(cms.encrypt, cms("C_GenerateKey", KEY_GENERATION, READABLE, Words())) == "MECHANISM_INVALID"
+    cluster.order("hsm-b")
+    check_macs_of_generated_keys(cms)
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "no-export no-cmac"}, change=only_first_endpoint)
+def test_later_keys_do_not_follow_to_an_hsm_that_could_receive_them(cluster):
+    add_younger(cluster, "hsm-b")
+    cms = connect(cluster)
+    check_macs_of_generated_keys(cms, count=1)
+    cluster.order("hsm-a", "C_GenerateKey 0x32")
+    first = cms.generate("first", TOKEN=False, SIGN=True, ENCRYPT=True)
+    assert outcome(cms.sign, first, "AES_CMAC") == "MECHANISM_INVALID"
+    cluster.order("hsm-a")
+
+    def has_mac():
+        key = cms.generate("mac", TOKEN=False, SIGN=True)
+        result = outcome(cms.sign, key, "AES_CMAC")
+        cms("C_DestroyObject", key)
+        return result == "OK"
+
+    wait_for("the return of hsm-a", has_mac)
+    check_macs_of_generated_keys(cms)
+    assert outcome(cms.encrypt, first) == "OK"
+
+
+@pytest.mark.short
+@hsms(dict.fromkeys(THREE, ""))
+def test_key_is_created_without_an_hsm_whose_export_fails(cluster):
+    cms = connect(cluster)
+    cluster.order("hsm-a", "C_WrapKey 0x30")
+    # The origin depends on the key's number.
+    for number in range(3):
+        public, private = cms.pair(f"signer-{number}", VERIFY=True)
+        cms.verify("ECDSA", public, cms.sign(private))
+    assert "export: C_WrapKey: CKR_DEVICE_ERROR" in cluster.read("node-1/log")
+
+
+@pytest.mark.long
+@hsms(TWO | {"hsm-a": "generate-only"})
+def test_import_that_too_few_hsms_can_hold_is_prohibited(cluster):
+    cms = connect(cluster)
+    assert outcome(cms.create, "imported", **AES, VALUE=os.urandom(32), ENCRYPT=True) == "ACTION_PROHIBITED"

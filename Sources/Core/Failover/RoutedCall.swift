@@ -178,6 +178,8 @@ package struct RoutedCall: Sendable {
 
     /// Allows for work that takes longer than the settings say.
     package mutating func allow(silence: Duration, inAll total: Duration) {
+        // The first attempt has begun before its request was known.
+        if silence.wholeNanoseconds > patience { hedgeAt = max(hedgeAt, (begunAt + silence).nanoseconds) }
         patience = silence.wholeNanoseconds
         extend(to: begunAt + total)
     }

@@ -419,18 +419,6 @@ static int is_stored(const CK_ATTRIBUTE *template, CK_ULONG count) {
     return 0;
 }
 
-// Returns whether it has taken time.
-static int search_for_primes(const CK_MECHANISM *mechanism) {
-    pthread_rwlock_rdlock(&lock);
-    long duration = plan.prime_search;
-    pthread_rwlock_unlock(&lock);
-    if (duration == 0 || mechanism == NULL || mechanism->mechanism != CKM_RSA_PKCS_KEY_PAIR_GEN) return 0;
-    pthread_mutex_lock(&listing);
-    sleep_until(now() + duration);
-    pthread_mutex_unlock(&listing);
-    return 1;
-}
-
 static CK_RV faulty_C_GetInfo(CK_INFO *info) {
     CK_RV result = real.C_GetInfo(info);
     static const char manufacturer[sizeof info->manufacturerID + 1] = "HSMCluster tests                ";
@@ -509,9 +497,24 @@ ENDING(C_Verify, (S, IN(data), IN(signature)), (session, data, data_length, sign
        (session, data, data_length, signature, signature_length))
 LISTING(C_GenerateKey, 1, is_stored(template, count), (S, MECHANISM, TEMPLATE, CK_OBJECT_HANDLE *key),
        (session, mechanism, template, count, key))
-LISTING(C_GenerateKeyPair, 1, search_for_primes(mechanism) || is_stored(template, count) || is_stored(other, others),
+LISTING(C_GenerateKeyPair, 1, is_stored(template, count) || is_stored(other, others),
        (S, MECHANISM, TEMPLATE, CK_ATTRIBUTE *other, CK_ULONG others, CK_OBJECT_HANDLE *one, CK_OBJECT_HANDLE *two),
        (session, mechanism, template, count, other, others, one, two))
+
+// A template that is rejected starts no search.
+static CK_RV slow_C_GenerateKeyPair(
+    S, MECHANISM, TEMPLATE, CK_ATTRIBUTE *other, CK_ULONG others, CK_OBJECT_HANDLE *one, CK_OBJECT_HANDLE *two) {
+    CK_RV result = faulty_C_GenerateKeyPair(session, mechanism, template, count, other, others, one, two);
+    pthread_rwlock_rdlock(&lock);
+    long duration = plan.prime_search;
+    pthread_rwlock_unlock(&lock);
+    if (result != CKR_OK || duration == 0 || mechanism->mechanism != CKM_RSA_PKCS_KEY_PAIR_GEN) return result;
+    pthread_mutex_lock(&listing);
+    sleep_until(now() + duration);
+    pthread_mutex_unlock(&listing);
+    return result;
+}
+
 FAULTY(C_WrapKey, 1, session, (S, MECHANISM, CK_OBJECT_HANDLE wrapping, KEY, OUT(output)),
        (session, mechanism, wrapping, key, output, output_length))
 LISTING(C_UnwrapKey, 1, is_stored(template, count),
@@ -591,7 +594,7 @@ CK_RV C_GetFunctionList(CK_FUNCTION_LIST **list) {
     STAND_BEFORE(C_Verify);
     STAND_BEFORE(C_VerifyFinal);
     STAND_BEFORE(C_GenerateKey);
-    STAND_BEFORE(C_GenerateKeyPair);
+    faulty.C_GenerateKeyPair = slow_C_GenerateKeyPair;
     STAND_BEFORE(C_WrapKey);
     STAND_BEFORE(C_UnwrapKey);
     STAND_BEFORE(C_DeriveKey);

@@ -7,7 +7,7 @@ import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.makes.scenario import ROTATION_SECONDS
-from e2e.makes.variants import RSA2048
+from e2e.makes.variants import RSA1024, RSA2048
 from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
@@ -97,6 +97,22 @@ def test_refused_call_does_not_make_an_hsm_generate_an_rsa_key(cluster):
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     wait_for("the trial", lambda: outcome(cms.sign, key.handle, "SHA512_RSA_PKCS") == "DEVICE_ERROR")
     assert cluster.calls("hsm-b").count("C_GenerateKeyPair") == before
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_slow_rsa_generation_occupies_only_one_hsm(cluster):
+    def generations():
+        return sum(cluster.calls(name).count("C_GenerateKeyPair") for name in TWO)
+
+    cms = connect(cluster)
+    # This creates the storage key, for which a token host would defer the request.
+    RSA1024.generate(cms, TOKEN=False)
+    for name in TWO:
+        cluster.order(name, "prime-search 1000")
+    before = generations()
+    RSA1024.generate(cms, TOKEN=False)
+    assert generations() == before + 1
 
 
 @pytest.mark.long

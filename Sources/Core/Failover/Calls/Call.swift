@@ -108,8 +108,9 @@ package enum CallLimits {
     package static let pollPause: ClosedRange<Duration> = .milliseconds(2) ... .milliseconds(50)
     /// The least time for checking a password, which is slow on purpose.
     package static let login: Duration = .seconds(5)
-    /// How long an HSM may search for primes before another one does so too.
-    static let primeSearch: Duration = .seconds(5)
+    /// How long an HSM may search for primes before another one does so too. The search that loses cannot be cancelled,
+    /// and may keep its HSM from serving later calls.
+    static let primeSearch: Duration = .seconds(10)
     /// Packaging a session key, restoring it and importing it by unwrapping take dozens of HSM requests, so they may
     /// use this many deadlines.
     static let packagingDeadlines: Int = 5

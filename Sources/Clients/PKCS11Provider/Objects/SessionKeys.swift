@@ -82,8 +82,8 @@ extension Library {
         return made.objects
     }
 
-    /// A key need not be generated beside an unpackaged one if it can be sent there later. It would otherwise be limited
-    /// to the mechanisms of whichever HSM has stood in during an outage.
+    /// A key need not be generated beside an unpackaged one if it can be sent there later. It would otherwise be
+    /// limited to the mechanisms of whichever HSM has stood in during an outage.
     private func firstChoice(for call: ProviderCall, beside neighbour: Int?) -> EndpointSet? {
         guard let route = neighbour else { return generators(for: call) }
         let table: RouteTable = call.view.table

@@ -120,8 +120,8 @@ extension KeyCustody {
             || key.verifiedEndpoints.contains { !catalog.otherPaths(of: $0).isEmpty }
     }
 
-    /// The origin's failure, if it has refused every copy that was started, or each was repeatedly wrong. Other repeated
-    /// errors of its export count while an origin remains that has not failed.
+    /// The origin's failure, if it has refused every copy that was started, or each was repeatedly wrong. Other
+    /// repeated errors of its export count while an origin remains that has not failed.
     private func exportRefusal(of key: ManagedKey, _ work: KeyWork) -> StepFailure? {
         let started = catalog.presentEndpoints.compactMap {
             copies[CopyKey(operation: key.operation, endpoint: $0)]

@@ -72,15 +72,50 @@ def test_card_key_that_no_hsm_reveals_stays_sensitive_during_an_outage(cluster):
         time.sleep(ROTATION_SECONDS)
 
 
-@pytest.mark.long
+@pytest.mark.short
 @hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
 def test_attributes_of_a_key_that_only_the_failed_hsm_accepts(cluster):
     cms = connect(cluster)
     base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
-    key = cms("C_DeriveKey", Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK))), base, READABLE, Words())
+    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK)))
+    key = cms("C_DeriveKey", derivation, base, READABLE | {"LABEL": b"card"}, Words())
+    # Only an HSM knows this attribute.
+    assert cms.find("card", LOCAL=False) == [key]
+    for _ in range(10):
+        assert outcome(cms, "C_SetAttributeValue", key, {"KEY_TYPE": "CKK_DES3"}) == "ATTRIBUTE_READ_ONLY"
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     wait_for("the outage", lambda: outcome(cms.encrypt, key) == "DEVICE_ERROR")
-    assert outcome(cms.get, key, "VALUE") == "DEVICE_ERROR"
+    assert {
+        "read": outcome(cms.get, key, "VALUE"),
+        "change": outcome(cms, "C_SetAttributeValue", key, {"ID": b"1"}),
+        "copy": outcome(cms, "C_CopyObject", key, {"LABEL": b"copy"}, Words()),
+        "size": outcome(cms, "C_GetObjectSize", key, Words()),
+        "search": outcome(cms.find, "card", LOCAL=False),
+    } == dict.fromkeys(["read", "change", "copy", "size", "search"], "DEVICE_ERROR")
+    assert cms.find("card") == [key]
+    assert cms.find("base", LOCAL=False) == [base]
+    assert cms.module.find(cms.handle, LOCAL=False, LABEL=b"absent") == []
+    cluster.json("endpoints", "enable", "hsm-a")
+    wait_for("the return of hsm-a", lambda: outcome(cms.encrypt, key) == "OK")
+    assert cms.find("card", LOCAL=False) == [key]
+
+
+@pytest.mark.long
+@hsms(TWO)
+def test_check_value_is_not_empty_during_an_outage(cluster):
+    cms = connect(cluster)
+    key = cms.generate("data", ENCRYPT=True)
+    expected = cms.encrypt(key, bytes(16))[:3]
+    for name in TWO:
+        cluster.json("endpoints", "drain", name, "--yes")
+    wait_for("the outage", lambda: outcome(cms.encrypt, key) == "DEVICE_ERROR")
+    assert outcome(cms.get, key, "CHECK_VALUE") == "DEVICE_ERROR"
+    assert outcome(cms.find, "data", CHECK_VALUE=expected) == "DEVICE_ERROR"
+    assert cms.find("data") == [key]
+    cluster.json("endpoints", "enable", "hsm-a")
+    wait_for("the return of hsm-a", lambda: outcome(cms.encrypt, key) == "OK")
+    assert cms.get(key, "CHECK_VALUE") == expected
+    assert cms.find("data", CHECK_VALUE=expected) == [key]
 
 
 @pytest.mark.long

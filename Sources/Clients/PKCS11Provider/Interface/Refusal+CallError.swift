@@ -7,7 +7,9 @@ internal import OperationWire
 
 extension Refusal {
     init(_ error: CallError, in view: DirectoryView) {
-        if let reply = error.reply {
+        if error.isKeyRefusal {
+            self.init(CKR_DEVICE_ERROR, "no available HSM accepts this session key")
+        } else if let reply = error.reply {
             self.init(CK_RV(clamping: reply.returnValue), reply.reason)
         } else {
             self.init(

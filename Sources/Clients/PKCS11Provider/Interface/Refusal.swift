@@ -15,6 +15,8 @@ struct Refusal: Error, Equatable {
     var cause: CallError?
 
     var failure: CallFailure? { cause?.failure }
+    /// The same call may succeed later, so the refusal says nothing about its object.
+    var isTemporary: Bool { code == CKR_DEVICE_ERROR || code == CKR_DEVICE_MEMORY }
     /// Who gave the code; nil for this provider.
     var origin: OperationReply.Origin? { cause?.reply?.origin }
 

@@ -16,15 +16,20 @@ extension Library {
         CKK.DES2: (CKM.DES3_ECB, 8), CKK.DES3: (CKM.DES3_ECB, 8), CKK.AES: (CKM.AES_ECB, 16),
     ]
 
-    /// What an application is told of a secret key of the cluster.
-    func checkValue(of key: Directory.Key, session: UInt64, in view: DirectoryView) -> [UInt8] {
+    /// What an application is told of a secret key of the cluster. Empty if the key cannot have a check value.
+    func checkValue(of key: Directory.Key, session: UInt64, in view: DirectoryView) throws(Refusal) -> [UInt8]
+    {
         if case .value(let known) = key.answer(UInt64(CKA_CHECK_VALUE)) { return known }
         guard key.flags.contains(.encrypt), Self.codebooks[key.keyType] != nil else { return [] }
         if let known = checkValues.withLock({ $0[key.number] }) { return known }
-        guard
-            let computed = try? checkValue(
+        let computed: [UInt8]
+        do throws(Refusal) {
+            computed = try checkValue(
                 of: .token(key.number), keyType: key.keyType, session: session, in: view)
-        else { return [] }
+        } catch {
+            guard error.isTemporary else { return [] }
+            throw error
+        }
         checkValues.withLock { $0[key.number] = computed }
         return computed
     }

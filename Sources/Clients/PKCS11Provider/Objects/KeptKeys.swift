@@ -136,7 +136,7 @@ extension Library {
         if given == nil, kind == .genericSecret { return }
         let computed: [UInt8]
         if case .token(let number) = source, let original = view.key(number: number) {
-            computed = checkValue(of: original, session: session, in: view)
+            computed = try checkValue(of: original, session: session, in: view)
         } else {
             computed = try checkValue(of: source, keyType: kind.keyType, session: session, in: view)
         }

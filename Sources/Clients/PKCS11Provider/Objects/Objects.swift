@@ -16,19 +16,20 @@ extension Library {
             let isSynchronized = self.refreshDirectory(for: template, try self.view(&state))
             let needsList = template.bytes(CKA_TOKEN) != [0] || self.login.isLoggedIn
             let hasList = needsList ? try self.updateObjects() : true
-            let isCurrent = hasList && isSynchronized
             let view = try self.view(&state)
-            var handles = self.tokenObjects(
+            var (handles, isComplete): ([UInt64], Bool) = self.tokenObjects(
                 matching: template, session: session.handle, in: view)
             handles += try self.privateData(matchingValueIn: template, session: session.handle, in: view)
             for (handle, object) in self.objects.all() where !object.isPrivate || self.mayUsePrivate(in: view)
             {
-                if self.matches(object, template, session: session.handle, in: view) {
-                    handles.append(handle)
+                switch self.matches(object, template, session: session.handle, in: view) {
+                case true?: handles.append(handle)
+                case false?: break
+                case nil: isComplete = false
                 }
             }
-            // An unreachable cluster must not look like a missing key.
-            guard isCurrent || !handles.isEmpty else { throw .device }
+            // An unreachable cluster or HSM must not look like a missing key.
+            guard hasList && isSynchronized && isComplete || !handles.isEmpty else { throw .device }
             state.search = Search(handles: handles)
         }
     }
@@ -50,38 +51,59 @@ extension Library {
                 until: clock.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
     }
 
+    /// The result is incomplete if a key's check value was needed during an outage.
     private func tokenObjects(
         matching template: [WireAttribute], session: UInt64, in view: DirectoryView
-    ) -> [UInt64] {
+    ) -> (handles: [UInt64], isComplete: Bool) {
         let mayUsePrivate = mayUsePrivate(in: view)
-        if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
+        if !mayUsePrivate, view.listing.hidesPublicObjects { return ([], true) }
+        var isComplete: Bool = true
         func admits(_ key: Directory.Key) -> Bool {
             (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
                 && (mayUsePrivate || !key.flags.contains(.isPrivate))
-                && key.matches(template) { self.checkValue(of: key, session: session, in: view) }
+                && key.matches(template) {
+                    let value: [UInt8]? = try? self.checkValue(of: key, session: session, in: view)
+                    if value == nil { isComplete = false }
+                    return value
+                }
         }
         let keys = view.directory.keys
+        let handles: [UInt64]
         if let label = template.bytes(CKA_LABEL) {
-            return view.positions(label: label).lazy.map { keys[$0] }.filter(admits).map { $0.number }
-        }
-        if let identifier = template.bytes(CKA_ID) {
-            return view.positions(identifier: identifier).lazy.map { keys[$0] }.filter(admits).map {
-                $0.number
+            handles = view.positions(label: label).compactMap { admits(keys[$0]) ? keys[$0].number : nil }
+        } else if let identifier = template.bytes(CKA_ID) {
+            handles = view.positions(identifier: identifier).compactMap {
+                admits(keys[$0]) ? keys[$0].number : nil
             }
+        } else {
+            handles = keys.compactMap { admits($0) ? $0.number : nil }
         }
-        return keys.lazy.filter(admits).map { $0.number }
+        return (handles, isComplete)
     }
 
+    /// Nil if that depends on an HSM that is unavailable.
     private func matches(
         _ object: SessionObject, _ template: [WireAttribute], session: UInt64, in view: DirectoryView
-    ) -> Bool {
+    ) -> Bool? {
+        func fits(_ attribute: WireAttribute, _ answer: AttributeAnswer?) -> Bool {
+            guard case .value(let value)? = answer else { return false }
+            return attribute.value == .bytes(value)
+        }
+        var unknown: [WireAttribute] = []
         for attribute in template {
-            guard case .bytes(let wanted) = attribute.value else { return false }
-            var answer = object.knownAnswer(attribute.type)
-            if answer == nil {
-                answer = try? attributes(of: object, [attribute.type], session: session, in: view).first
+            guard case .bytes = attribute.value else { return false }
+            if let answer = object.knownAnswer(attribute.type) {
+                guard fits(attribute, answer) else { return false }
+            } else {
+                unknown.append(attribute)
             }
-            guard case .value(let value) = answer, value == wanted else { return false }
+        }
+        for attribute in unknown {
+            do throws(Refusal) {
+                let answers: [AttributeAnswer] = try attributes(
+                    of: object, [attribute.type], session: session, in: view)
+                guard fits(attribute, answers.first) else { return false }
+            } catch { return error.isTemporary ? nil : false }
         }
         return true
     }
@@ -167,12 +189,11 @@ extension Library {
         case .token(let number):
             guard var key = view.key(number: number) else { throw .objectHandle }
             if types.contains(UInt64(CKA_VALUE)) { key = try unsealed(key, session: session, in: view) }
-            return types.map { type in
-                guard type == UInt64(CKA_CHECK_VALUE), key.objectClass == UInt64(CKO_SECRET_KEY) else {
-                    return key.answer(type)
-                }
-                return .value(self.checkValue(of: key, session: session, in: view))
+            guard types.contains(CKA.CHECK_VALUE), key.objectClass == CKO.SECRET_KEY else {
+                return types.map { key.answer($0) }
             }
+            let computed: [UInt8] = try checkValue(of: key, session: session, in: view)
+            return types.map { $0 == CKA.CHECK_VALUE ? .value(computed) : key.answer($0) }
         case .session(let object):
             let known = types.map { object.knownAnswer($0) }
             let asked = zip(types, known).filter { $0.1 == nil }.map { $0.0 }
@@ -195,14 +216,8 @@ extension Library {
             return types.map { $0 == CKA.VALUE ? .sensitive : others.removeFirst() }
         }
         if types.contains(UInt64(CKA_VALUE)) { readKeys.noteRead(of: object) }
-        let first: CompletedCall
-        do throws(Refusal) {
-            first = try perform(ProviderCall(session: session, view: view, keys: [.session(object)])) {
-                .getAttributes($0[0], types: types)
-            }
-        } catch {
-            throw error.cause?.isKeyRefusal == true
-                ? Refusal(CKR_DEVICE_ERROR, "no available HSM accepts this session key") : error
+        let first = try perform(ProviderCall(session: session, view: view, keys: [.session(object)])) {
+            .getAttributes($0[0], types: types)
         }
         let done = try revealing(first, of: object, types, session: session, in: view)
         guard case .attributes(let results) = done.reply.body, results.count == types.count else {

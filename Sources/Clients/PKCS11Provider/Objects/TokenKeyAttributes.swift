@@ -84,7 +84,7 @@ extension Directory.Key {
 
     /// True when it has exactly these attributes.
     /// - Parameter checkValue: Computes what the directory need not have; asked only when all else fits.
-    func matches(_ template: [WireAttribute], checkValue: () -> [UInt8]) -> Bool {
+    func matches(_ template: [WireAttribute], checkValue: () -> [UInt8]?) -> Bool {
         func fits(_ attribute: WireAttribute, _ value: [UInt8]) -> Bool { attribute.value == .bytes(value) }
         let isChecked = { (attribute: WireAttribute) in
             attribute.type == UInt64(CKA_CHECK_VALUE) && self.objectClass == UInt64(CKO_SECRET_KEY)
@@ -93,7 +93,7 @@ extension Directory.Key {
             if isChecked(attribute) { return true }
             guard case .value(let value) = answer(attribute.type) else { return false }
             return fits(attribute, value)
-        } && template.filter(isChecked).allSatisfy { fits($0, checkValue()) }
+        } && template.filter(isChecked).allSatisfy { wanted in checkValue().map { fits(wanted, $0) } == true }
     }
 }
 

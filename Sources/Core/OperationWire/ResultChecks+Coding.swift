@@ -34,7 +34,7 @@ extension Directory.Key {
             carried.append(ObjectAttribute(CKA.ALLOWED_MECHANISMS, endpoints.encodedCapabilities))
         }
         if endpoints.contains(where: { $0.flags != 0 }) {
-            carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map(\.flags)))
+            carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map { $0.flags }))
         }
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],

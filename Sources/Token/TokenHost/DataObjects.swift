@@ -148,6 +148,14 @@ extension DataWorker {
     {
         do {
             return try withDefaults(.created, [template]) { try owner.session.createObject($0[0]) }
+        } catch let error as PKCS11Error
+            where error.returnValue == .attributeValueInvalid && attributes.number(CKA.CLASS) == CKO.DATA
+            && template[.private] == true
+        {
+            // NSS has no private data objects. The token host hides the object from others by itself.
+            var template: Template = template
+            template[.private] = false
+            return try owner.session.createObject(template)
         } catch let error as PKCS11Error where EndpointFailure(error, during: "").isPolicyRefusal {
             return try withDefaults(.created, [template]) {
                 guard let key = try tokenOperator().createByUnwrapping($0[0], attributes, in: &owner.session)

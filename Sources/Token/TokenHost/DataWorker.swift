@@ -200,6 +200,12 @@ final class DataWorker: RingWorker {
                 guard state.wasLoggedIn || restoreLogin(until: deadline) else {
                     return reply(.tokenNotPresent, .tokenHost)
                 }
+            } catch let error as PKCS11Error
+                where error.returnValue == .hostMemory
+                && request.operation.mechanism?.hasInvalidBitCount == true
+            {
+                // NSS rejects such a parameter in this way, which would make the HSM look full.
+                return reply(.mechanismParameterInvalid, .module)
             } catch let error as PKCS11Error {
                 let value = error.returnValue == .answerOutOfBounds ? .deviceError : error.returnValue
                 let last = reply(value, .module)

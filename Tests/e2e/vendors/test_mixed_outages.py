@@ -4,11 +4,12 @@ import os
 import time
 
 import pytest
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Mechanism, Words
-from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
+from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
 from e2e.vendors.cms import connect
 from e2e.vendors.test_capabilities import check_macs_of_generated_keys, only_first_endpoint
 from e2e.vendors.test_policies import THREE, TWO, hsms
@@ -94,10 +95,73 @@ def test_attributes_of_a_key_that_only_the_failed_hsm_accepts(cluster):
     } == dict.fromkeys(["read", "change", "copy", "size", "search"], "DEVICE_ERROR")
     assert cms.find("card") == [key]
     assert cms.find("base", LOCAL=False) == [base]
+    # The base key matches, but it may not be the only one.
+    assert outcome(cms.module.find, cms.handle, LOCAL=False) == "DEVICE_ERROR"
+    assert cms.module.find(cms.handle, ID=b"absent") == []
     assert cms.module.find(cms.handle, LOCAL=False, LABEL=b"absent") == []
     cluster.json("endpoints", "enable", "hsm-a")
     wait_for("the return of hsm-a", lambda: outcome(cms.encrypt, key) == "OK")
     assert cms.find("card", LOCAL=False) == [key]
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
+def test_failing_hsm_is_not_hidden_by_the_refusal_of_its_key_elsewhere(cluster):
+    cms = connect(cluster)
+    base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
+    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK)))
+    key = cms("C_DeriveKey", derivation, base, READABLE, Words())
+    expected = cms.encrypt(key)
+    cluster.order("hsm-a", "C_Encrypt 0x30")
+    assert [outcome(cms.encrypt, key) for _ in range(3)] == ["DEVICE_ERROR"] * 3
+    cluster.order("hsm-a")
+    wait_for("the return of hsm-a", lambda: outcome(cms.encrypt, key) == "OK")
+    assert cms.encrypt(key) == expected
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"}, change=only_first_endpoint)
+def test_key_from_outside_is_read_where_its_value_is_revealed(cluster):
+    add_younger(cluster, "hsm-b")
+    cms, template = connect(cluster), {"EXTRACTABLE": True, "ENCRYPT": True}
+    wrapping = cms.import_key("wrapping", BLOCK, UNWRAP=True)
+    # With hsm-a drained, each key is placed on hsm-b.
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.key("wrapping")
+    keys = [
+        cms.unwrap(wrapping, aes_key_wrap(BLOCK, BLOCK), **template),
+        cms.create("created", **AES | template, TOKEN=False, VALUE=BLOCK),
+    ]
+    keys.append(cms("C_CopyObject", keys[0], {"LABEL": b"copy"}, Words()))
+    assert [outcome(cms.get, key, "VALUE") for key in keys] == ["DEVICE_ERROR"] * 3
+    cluster.json("endpoints", "enable", "hsm-a")
+    wait_for("the value", lambda: outcome(cms.get, keys[0], "VALUE") == "OK")
+    assert [cms.get(key, "VALUE") for key in keys] == [BLOCK] * 3
+    hidden = cms("C_CopyObject", keys[0], {"SENSITIVE": True}, Words())
+    for key in hidden, cms("C_CopyObject", hidden, {"LABEL": b"copy"}, Words()):
+        assert outcome(cms.get, key, "VALUE") == "ATTRIBUTE_SENSITIVE"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "always-private", "hsm-b": ""})
+def test_public_key_from_an_hsm_with_only_private_objects_is_copied_elsewhere(cluster):
+    cms = connect(cluster)
+
+    def pair():
+        public = {"EC_PARAMS": P256, "VERIFY": True}
+        return cms("C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), public, {"SIGN": True}, Words(), Words())
+
+    # The first pair makes the cluster create the storage key.
+    pair()
+    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
+    cluster.order("hsm-b", "C_GenerateKeyPair 0x32")
+    public, private = pair()
+    cluster.order("hsm-b")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.find("any")
+    copy = cms("C_CopyObject", public, {"LABEL": b"copy"}, Words())
+    assert cms.flags(copy, "PRIVATE") == [False]
+    cms.verify("ECDSA", copy, cms.sign(private))
 
 
 @pytest.mark.long

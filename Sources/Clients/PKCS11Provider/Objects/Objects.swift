@@ -17,19 +17,12 @@ extension Library {
             let needsList = template.bytes(CKA_TOKEN) != [0] || self.login.isLoggedIn
             let hasList = needsList ? try self.updateObjects() : true
             let view = try self.view(&state)
-            var (handles, isComplete): ([UInt64], Bool) = self.tokenObjects(
+            var handles: [UInt64] = try self.tokenObjects(
                 matching: template, session: session.handle, in: view)
             handles += try self.privateData(matchingValueIn: template, session: session.handle, in: view)
-            for (handle, object) in self.objects.all() where !object.isPrivate || self.mayUsePrivate(in: view)
-            {
-                switch self.matches(object, template, session: session.handle, in: view) {
-                case true?: handles.append(handle)
-                case false?: break
-                case nil: isComplete = false
-                }
-            }
-            // An unreachable cluster or HSM must not look like a missing key.
-            guard hasList && isSynchronized && isComplete || !handles.isEmpty else { throw .device }
+            handles += try self.sessionObjects(matching: template, session: session.handle, in: view)
+            // An unreachable cluster must not look like a missing key.
+            guard hasList && isSynchronized || !handles.isEmpty else { throw .device }
             state.search = Search(handles: handles)
         }
     }
@@ -51,20 +44,23 @@ extension Library {
                 until: clock.now() + .milliseconds(Int64(view.directory.deadlineMilliseconds)))
     }
 
-    /// The result is incomplete if a key's check value was needed during an outage.
+    /// Throws if a key's check value is needed during an outage.
     private func tokenObjects(
         matching template: [WireAttribute], session: UInt64, in view: DirectoryView
-    ) -> (handles: [UInt64], isComplete: Bool) {
+    ) throws(Refusal) -> [UInt64] {
         let mayUsePrivate = mayUsePrivate(in: view)
-        if !mayUsePrivate, view.listing.hidesPublicObjects { return ([], true) }
-        var isComplete: Bool = true
+        if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
+        var outage: Refusal?
         func admits(_ key: Directory.Key) -> Bool {
-            (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
+            outage == nil && (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
                 && (mayUsePrivate || !key.flags.contains(.isPrivate))
                 && key.matches(template) {
-                    let value: [UInt8]? = try? self.checkValue(of: key, session: session, in: view)
-                    if value == nil { isComplete = false }
-                    return value
+                    do throws(Refusal) {
+                        return try self.checkValue(of: key, session: session, in: view)
+                    } catch {
+                        outage = error
+                        return nil
+                    }
                 }
         }
         let keys = view.directory.keys
@@ -78,13 +74,37 @@ extension Library {
         } else {
             handles = keys.compactMap { admits($0) ? $0.number : nil }
         }
-        return (handles, isComplete)
+        if let outage { throw outage }
+        return handles
     }
 
-    /// Nil if that depends on an HSM that is unavailable.
+    /// Throws if a match depends on an unavailable HSM. An object that was not given the wanted label or CKA_ID is
+    /// taken not to have it then, so that one unnamed key does not stop every search by name.
+    private func sessionObjects(
+        matching template: [WireAttribute], session: UInt64, in view: DirectoryView
+    ) throws(Refusal) -> [UInt64] {
+        var handles: [UInt64] = []
+        var isOutage: Bool = false
+        for (handle, object) in objects.all() where !object.isPrivate || mayUsePrivate(in: view) {
+            let hasOtherName: Bool = [CKA_LABEL, CKA_ID].contains { type in
+                guard let wanted: [UInt8] = template.bytes(type), !wanted.isEmpty else { return false }
+                return object.requested { $0.bytes(type) } != wanted
+            }
+            if hasOtherName, isOutage { continue }
+            do throws(Refusal) {
+                if try matches(object, template, session: session, in: view) { handles.append(handle) }
+            } catch {
+                guard error.isTemporary else { continue }
+                guard hasOtherName else { throw error }
+                isOutage = true
+            }
+        }
+        return handles
+    }
+
     private func matches(
         _ object: SessionObject, _ template: [WireAttribute], session: UInt64, in view: DirectoryView
-    ) -> Bool? {
+    ) throws(Refusal) -> Bool {
         func fits(_ attribute: WireAttribute, _ answer: AttributeAnswer?) -> Bool {
             guard case .value(let value)? = answer else { return false }
             return attribute.value == .bytes(value)
@@ -99,11 +119,9 @@ extension Library {
             }
         }
         for attribute in unknown {
-            do throws(Refusal) {
-                let answers: [AttributeAnswer] = try attributes(
-                    of: object, [attribute.type], session: session, in: view)
-                guard fits(attribute, answers.first) else { return false }
-            } catch { return error.isTemporary ? nil : false }
+            let answers: [AttributeAnswer] = try attributes(
+                of: object, [attribute.type], session: session, in: view)
+            guard fits(attribute, answers.first) else { return false }
         }
         return true
     }

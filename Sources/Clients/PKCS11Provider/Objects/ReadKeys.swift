@@ -42,6 +42,15 @@ extension SessionObject {
         return Self.maybeRead(template)
     }
 
+    fileprivate var isRequestedReadable: Bool {
+        flag(CKA_SENSITIVE) == false && flag(CKA_EXTRACTABLE) == true
+    }
+
+    fileprivate var mayHaveSecret: Bool {
+        guard let objectClass: [UInt8] = requested({ $0.bytes(CKA_CLASS) }) else { return true }
+        return objectClass == ulongBytes(CKO.SECRET_KEY) || objectClass == ulongBytes(CKO.PRIVATE_KEY)
+    }
+
     static func maybeRead(_ template: [WireAttribute]) -> Bool {
         template.bool(CKA_SENSITIVE) == false && template.bool(CKA_EXTRACTABLE) == true
     }
@@ -55,8 +64,8 @@ extension SessionObject {
 }
 
 extension Library {
-    /// Creates a readable key again on other HSMs if this one's policy hides what was asked for: the value of a derived
-    /// or generated key, or the length of an unwrapped one.
+    /// Creates a readable key again on other HSMs if this one's policy hides what was asked for: the key's value, or
+    /// the length of an unwrapped key.
     func revealing(
         _ first: CompletedCall, of object: SessionObject, _ types: [UInt64], session: UInt64,
         in view: DirectoryView
@@ -72,19 +81,17 @@ extension Library {
             }
             return results.first?.value?.contains { $0 != 0 } != true
         }
-        func mayBeReadableOnAnotherMake(_ template: [WireAttribute]) -> Bool {
-            template.bool(CKA_SENSITIVE) != true && template.bool(CKA_EXTRACTABLE) != false
-                && view.directory.endpoints.contains { $0.make != view.directory.endpoints[0].make }
-        }
         guard isHidden(first.reply) else { return first }
+        let mayBeReadableOnAnotherMake: Bool =
+            object.flag(CKA_SENSITIVE) != true && object.flag(CKA_EXTRACTABLE) != false
+            && view.directory.endpoints.contains { $0.make != view.directory.endpoints[0].make }
         let mayBeShown: Bool =
             switch object.recipe.withLock({ $0 }) {
-            case .derive(_, _, let template) where types != [CKA.VALUE_LEN]:
-                SessionObject.maybeRead(template) || mayBeReadableOnAnotherMake(template)
-            case .unwrap(_, _, _, let template) where types == [CKA.VALUE_LEN],
-                .restore(_, let template) where types != [CKA.VALUE_LEN]:
-                mayBeReadableOnAnotherMake(template)
-            default: false
+            case .generated: false
+            case .unwrap where types == [CKA.VALUE_LEN]: mayBeReadableOnAnotherMake
+            default:
+                types != [CKA.VALUE_LEN] && object.mayHaveSecret
+                    && (object.isRequestedReadable || mayBeReadableOnAnotherMake)
             }
         guard mayBeShown else { return first }
         var call: ProviderCall = ProviderCall(
@@ -111,7 +118,7 @@ extension Library {
     }
 
     private func isReadable(_ object: SessionObject, session: UInt64, in view: DirectoryView) -> Bool {
-        if SessionObject.maybeRead(object.recipe.withLock { $0.template }) { return true }
+        if object.isRequestedReadable { return true }
         let flags: [AttributeAnswer]? = try? attributes(
             of: object, [CKA.SENSITIVE, CKA.EXTRACTABLE], session: session, in: view)
         guard case .value([0])? = flags?.first, case .value([1])? = flags?.last else { return false }

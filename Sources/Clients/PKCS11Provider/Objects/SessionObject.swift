@@ -74,6 +74,9 @@ enum Recipe: Sendable {
                 unwrappingKey: references[0], mechanism.wire(references.dropFirst()), wrapped: wrapped,
                 template: template)
         case .create(let template): .createObject(template: template)
+        // The HSM may hold the original with another CKA_PRIVATE, which the cluster has adapted to some make.
+        case .copy(.session(let original), let template) where original.isPrivate == template.isPrivate():
+            .copyObject(references[0], template: template.filter { $0.type != UInt64(CKA_PRIVATE) })
         case .copy(_, let template): .copyObject(references[0], template: template)
         case .restore(let sealed, _): .restore(sealed)
         case .generated: nil

@@ -126,6 +126,10 @@ extension SessionObject {
             guard case .bytes(let bytes) = attribute.value else { return .missing }
             return .value(bytes)
         }
-        return nil
+        // A copy cannot change these.
+        guard case .copy(.session(let original), _) = recipe, type == CKA.CLASS || type == CKA.KEY_TYPE else {
+            return nil
+        }
+        return original.knownAnswer(type)
     }
 }

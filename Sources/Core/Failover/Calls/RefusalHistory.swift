@@ -14,6 +14,9 @@ struct RefusalHistory {
     private var predicted: CallError?
     /// An HSM has had an error that may be the fault of the request.
     private var hasOtherError: Bool = false
+    private var keyRefusals: [ErrorReply] = []
+    /// The latest error of an HSM that has accepted the keys.
+    private var otherReply: ErrorReply?
 
     /// - Parameter device: All routes to the HSM that has replied.
     mutating func note(_ reply: ReplyClass, to kind: RequestKind, from device: EndpointSet) {
@@ -23,10 +26,12 @@ struct RefusalHistory {
         case .unsuitable(_, let error, _), .refused(let error, _):
             if case .sessionKey(_, becomesTokenKey: false) = kind {
                 lackingKeys = lackingKeys.union(device)
+                if let reply = error.reply { keyRefusals.append(reply) }
             } else if error.reply?.returnValue == CKR.MECHANISM_INVALID, error.reply?.origin == .module {
                 lackingMechanism = lackingMechanism.union(device)
             } else {
                 hasOtherError = true
+                otherReply = error.reply ?? otherReply
             }
         case .failed(.failure(let failure), _) where failure.failureClass == .badRequest: hasOtherError = true
         case .vote, .passwordRejected: hasOtherError = true
@@ -48,6 +53,12 @@ struct RefusalHistory {
             !unlike(refusing).intersection(call.eligible).isEmpty
         {
             return CallError(failure)
+        }
+        // The application has not asked for its key to be created again, so that refusal says less about its call.
+        if let otherReply, let reply = error.reply, error.isAboutRequest, keyRefusals.contains(reply) {
+            var error: CallError = error
+            error.reply = otherReply
+            return error
         }
         guard !hasOtherError else { return error }
         if let predicted, capable.isEmpty { return predicted }

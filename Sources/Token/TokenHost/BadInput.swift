@@ -20,7 +20,7 @@ extension WireMechanism {
     /// Whether the length of a GCM tag or of a block counter is one that the standard does not allow.
     var hasInvalidBitCount: Bool {
         switch parameter {
-        case .structure(let values) where values.encoding == .gcm: return values.numbers.last ?? 0 > 128
+        case .structure(let values) where type == CKM.AES_GCM: return values.numbers.last ?? 0 > 128
         case .bytes(let bytes) where type == CKM.AES_CTR && bytes.count >= 8:
             return !(1...128).contains(
                 bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self).littleEndian })

@@ -20,7 +20,9 @@ PRIVATE_DATA = {"CLASS": "CKO_DATA", "TOKEN": True, "PRIVATE": True, "VALUE": b"
 
 
 def documented(preset):
-    lines = (REPOSITORY / "docs/reference/hsm-compatibility.md").read_text().splitlines()
+    page = (REPOSITORY / "docs/reference/hsm-compatibility.md").read_text()
+    # The table of return values has rows of the same names.
+    lines = page[page.index("| Preset | Import keys |") :].splitlines()
     row = next(line for line in lines if line.startswith(f"| `{preset}` |"))
     return [cell.strip() for cell in row.split("|")[2:-1]]
 

@@ -241,7 +241,9 @@ extension DataWorker {
         }
         if actual.number(CKA.CLASS) == CKO.SECRET_KEY {
             let kind = actual.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
-            content.secretBytes = kind?.fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
+            // Single DES is no type of token key, and has no CKA_VALUE_LEN.
+            let fixedBytes: Int? = actual.number(CKA.KEY_TYPE) == CKK.DES ? 8 : kind?.fixedBytes
+            content.secretBytes = fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
         }
         return content
     }

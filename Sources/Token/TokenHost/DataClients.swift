@@ -129,8 +129,10 @@ final class DataClient: Sendable {
     private static let loginCheckNanoseconds: Int64 = 100_000_000
     private let peer: RingPeer
     private let notes: RingClientNotes
+    private let incarnation: UInt64
 
-    init(_ peer: RingPeer, _ notes: RingClientNotes) {
+    init(_ peer: RingPeer, _ notes: RingClientNotes, incarnation: UInt64) {
+        self.incarnation = incarnation
         self.peer = peer
         self.notes = notes
     }
@@ -435,8 +437,9 @@ final class DataClient: Sendable {
     }
 
     func owned(_ object: UInt) -> Owned? { shared.look { $0.objects[object] } }
+    /// Nil for an object from before a restart, whose number another object may have by now.
     func owned(_ reference: ObjectReference) -> Owned? {
-        if case .hostObject(let number, _) = reference { owned(UInt(number)) } else { nil }
+        if case .hostObject(let number, incarnation) = reference { owned(UInt(number)) } else { nil }
     }
     func forget(_ object: UInt) { shared.change { $0.objects[object] = nil } }
     func noteFingerprint(of object: UInt) { shared.change { $0.objects[object]?.hasFingerprint = true } }
@@ -485,8 +488,8 @@ final class DataClient: Sendable {
 
 final class DataClients: Sendable {
     private let shared = Monitor<[UInt64: DataClient]>([:])
-    func add(_ number: UInt64, _ peer: RingPeer, _ notes: RingClientNotes) {
-        shared.change { $0[number] = DataClient(peer, notes) }
+    func add(_ number: UInt64, _ peer: RingPeer, _ notes: RingClientNotes, incarnation: UInt64) {
+        shared.change { $0[number] = DataClient(peer, notes, incarnation: incarnation) }
     }
     func remove(_ number: UInt64) -> DataClient? { shared.change { $0.removeValue(forKey: number) } }
     func find(_ number: UInt64) -> DataClient? { shared.look { $0[number] } }

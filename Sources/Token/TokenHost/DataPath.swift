@@ -201,7 +201,7 @@ final class DataService: RingService {
     private static let connectionsOfNode = RingLimits.connections / 2
 
     func connected(_ client: UInt64, _ peer: RingPeer, _ notes: RingClientNotes) {
-        clients.add(client, peer, notes)
+        clients.add(client, peer, notes, incarnation: incarnation)
     }
 
     func disconnected(_ client: UInt64) {

@@ -41,7 +41,7 @@ extension DataClient {
     func isPrivate(_ object: ObjectReference) -> Bool {
         switch object {
         case .clusterKey: true
-        case .hostObject(let handle, _): owned(UInt(handle))?.isPrivate ?? false
+        case .hostObject: owned(object)?.isPrivate ?? false
         }
     }
 }

@@ -164,6 +164,23 @@ def test_public_key_from_an_hsm_with_only_private_objects_is_copied_elsewhere(cl
     cms.verify("ECDSA", copy, cms.sign(private))
 
 
+@pytest.mark.short
+@hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
+def test_session_key_does_not_take_the_rules_of_another_after_a_restart(cluster):
+    cms = connect(cluster)
+
+    def create(count, encrypts):
+        # Only hsm-a accepts these keys. A restarted token host numbers its objects from the start.
+        template = AES | {"TOKEN": False, "VALUE": BLOCK, "SENSITIVE": False, "ENCRYPT": encrypts}
+        return [cms.create("key", **template) for _ in range(count)]
+
+    keys = create(10, encrypts=True)
+    cluster.script("kill", "tokenhost", "hsm-a")
+    cluster.await_service()
+    wait_for("the return of hsm-a", lambda: outcome(create, 40, encrypts=False) == "OK")
+    assert [cms.encrypt(key, BLOCK) for key in keys] == [software_encrypt(BLOCK)] * 10
+
+
 @pytest.mark.long
 @hsms(TWO)
 def test_check_value_is_not_empty_during_an_outage(cluster):

@@ -25,6 +25,13 @@ def add_younger(cluster, *names):
     cluster.await_service()
 
 
+def derive_readable_key(cms):
+    """A base key, and a key from it that an HSM with only sensitive keys does not accept."""
+    base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
+    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK)))
+    return base, cms("C_DeriveKey", derivation, base, READABLE | {"LABEL": b"card"}, Words())
+
+
 @pytest.mark.long
 @hsms({"hsm-a": "", "hsm-b": "always-sensitive"}, change=only_first_endpoint)
 def test_readable_session_key_is_not_called_sensitive_during_an_outage(cluster):
@@ -77,9 +84,7 @@ def test_card_key_that_no_hsm_reveals_stays_sensitive_during_an_outage(cluster):
 @hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
 def test_attributes_of_a_key_that_only_the_failed_hsm_accepts(cluster):
     cms = connect(cluster)
-    base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
-    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK)))
-    key = cms("C_DeriveKey", derivation, base, READABLE | {"LABEL": b"card"}, Words())
+    base, key = derive_readable_key(cms)
     # Only an HSM knows this attribute.
     assert cms.find("card", LOCAL=False) == [key]
     for _ in range(10):
@@ -108,9 +113,7 @@ def test_attributes_of_a_key_that_only_the_failed_hsm_accepts(cluster):
 @hsms({"hsm-a": "", "hsm-b": "always-sensitive"})
 def test_failing_hsm_is_not_hidden_by_the_refusal_of_its_key_elsewhere(cluster):
     cms = connect(cluster)
-    base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
-    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, len(BLOCK)))
-    key = cms("C_DeriveKey", derivation, base, READABLE, Words())
+    _, key = derive_readable_key(cms)
     expected = cms.encrypt(key)
     cluster.order("hsm-a", "C_Encrypt 0x30")
     assert [outcome(cms.encrypt, key) for _ in range(3)] == ["DEVICE_ERROR"] * 3

@@ -1,7 +1,7 @@
 """A software TPM beside SoftHSM. It holds none of the cluster's keys, but can compute with their public halves."""
 
 import sqlite3
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import padding
@@ -46,7 +46,10 @@ def test_public_key_encrypts_on_the_tpm_and_does_not_stay_there(cluster):
     folder = add_tpm(cluster)
 
     def stored_copies():
-        with closing(sqlite3.connect(folder / "store/tpm2_pkcs11.sqlite3")) as store:
+        # tpm2-pkcs11 does not wait for a lock, so an ordinary reader would make C_DestroyObject fail. Without a lock,
+        # the store can be seen in the middle of a change.
+        address = f"file:{folder}/store/tpm2_pkcs11.sqlite3?immutable=1"
+        with closing(sqlite3.connect(address, uri=True)) as store, suppress(sqlite3.DatabaseError):
             return sum(b"cipher".hex() in text for (text,) in store.execute("select attrs from tobjects"))
 
     with cluster.application() as session:

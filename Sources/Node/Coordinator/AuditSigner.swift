@@ -93,7 +93,7 @@ extension ClusterAccess {
         } catch {
             return logger.info("cannot create the audit log signing key yet: \(error.detail)")
         }
-        guard let signature = await sign(ByteOrder.bigEndian(last.record.number) + last.hash, with: key, node)
+        guard let signature = await sign(ByteOrder.bigEndian(last.record.number) + last.hash, with: key)
         else {
             return logger.warning("no endpoint is available to sign the audit log")
         }
@@ -130,8 +130,10 @@ extension ServicePart {
     }
 
     /// The first signature of an HSM that is valid. A record cannot be withdrawn, so it is verified in software.
-    func sign(_ message: [UInt8], with key: ManagedKey, _ node: Node) async -> [UInt8]? {
+    func sign(_ message: [UInt8], with key: ManagedKey) async -> [UInt8]? {
         guard let request = key.signing(message), let publicKey = key.signatureKey else { return nil }
+        // The caller may have waited for the HSMs to generate the key, so its view of them is out of date.
+        let node: Node = await onLoop { $0.snapshot }
         let holders: [EndpointName] = reachable(node).filter { key.replicas[$0]?.isVerified == true }
         let time: Duration = ClusterAccess.signingDeadline
         let outcome = await handle.calls.perform(

@@ -83,6 +83,7 @@ def test_a_replica_that_fails_its_alternative_proofs_is_excluded_and_replaced(cl
         assert "skips C_EncryptInit with CKM_AES_ECB" in cluster.read("node-1/log")
         cluster.script("kill", "node", 1)
         cluster.script("start", "node", 1)
+        cluster.await_service()
     await_repair(cluster, "hsm-a", "CMS MK 00", values["CMS MK 00"])
 
 

@@ -56,7 +56,7 @@ extension ClusterRecovery {
         else { throw ManagementError(.internalError, detail: "The report cannot be encoded.") }
         var signed = SignedKeyHistory(
             report: String(decoding: text, as: UTF8.self), signature: "", signer: pem)
-        guard let signature = await sign(signed.message, with: signer, node) else {
+        guard let signature = await sign(signed.message, with: signer) else {
             throw ManagementError(
                 .notReady, detail: "No HSM that holds the audit key is available to sign the report.")
         }

@@ -30,10 +30,7 @@ extension DataWorker {
 
     /// The handle of a carrier, whose length the client may read.
     func carrier(_ reference: ObjectReference, _ client: DataClient) -> ObjectHandle? {
-        guard case .hostObject(let number, service.incarnation) = reference,
-            let owned = client.owned(UInt(number)),
-            owned.requiredAttributes != nil
-        else { return nil }
+        guard let owned = client.owned(reference), owned.requiredAttributes != nil else { return nil }
         return owned.handle
     }
 

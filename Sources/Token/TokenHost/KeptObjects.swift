@@ -23,9 +23,9 @@ extension DataWorker {
     func offer(
         _ reference: ObjectReference, as key: ApplicationKey, _ client: DataClient
     ) throws -> ObjectRequest {
-        guard case .hostObject(let handle, let incarnation) = reference, incarnation == service.incarnation,
-            var owned = client.owned(UInt(handle)), owned.handle.isValid
-        else { throw DataRefusal.objectHandle }
+        guard var owned = client.owned(reference), owned.handle.isValid else {
+            throw DataRefusal.objectHandle
+        }
         guard !owned.isWeak || key.masterAlgorithm == nil else {
             throw DataRefusal(.actionProhibited, "the value is too weak for a master key")
         }

@@ -50,31 +50,20 @@ extension Library {
     ) throws(Refusal) -> [UInt64] {
         let mayUsePrivate = mayUsePrivate(in: view)
         if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
-        var outage: Refusal?
-        func admits(_ key: Directory.Key) -> Bool {
-            outage == nil && (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
-                && (mayUsePrivate || !key.flags.contains(.isPrivate))
-                && key.matches(template) {
-                    do throws(Refusal) {
-                        return try self.checkValue(of: key, session: session, in: view)
-                    } catch {
-                        outage = error
-                        return nil
-                    }
-                }
-        }
         let keys = view.directory.keys
-        let handles: [UInt64]
-        if let label = template.bytes(CKA_LABEL) {
-            handles = view.positions(label: label).compactMap { admits(keys[$0]) ? keys[$0].number : nil }
-        } else if let identifier = template.bytes(CKA_ID) {
-            handles = view.positions(identifier: identifier).compactMap {
-                admits(keys[$0]) ? keys[$0].number : nil
+        let named: [Int]? =
+            template.bytes(CKA_LABEL).map { view.positions(label: $0) }
+            ?? template.bytes(CKA_ID).map { view.positions(identifier: $0) }
+        var handles: [UInt64] = []
+        for key in named?.map({ keys[$0] }) ?? keys
+        where (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
+            && (mayUsePrivate || !key.flags.contains(.isPrivate))
+        {
+            let isMatch: Bool = try key.matches(template) { () throws(Refusal) in
+                try self.checkValue(of: key, session: session, in: view)
             }
-        } else {
-            handles = keys.compactMap { admits($0) ? $0.number : nil }
+            if isMatch { handles.append(key.number) }
         }
-        if let outage { throw outage }
         return handles
     }
 
@@ -85,17 +74,19 @@ extension Library {
     ) throws(Refusal) -> [UInt64] {
         var handles: [UInt64] = []
         var isOutage: Bool = false
-        for (handle, object) in objects.all() where !object.isPrivate || mayUsePrivate(in: view) {
-            let hasOtherName: Bool = [CKA_LABEL, CKA_ID].contains { type in
+        func hasOtherName(_ object: SessionObject) -> Bool {
+            [CKA_LABEL, CKA_ID].contains { type in
                 guard let wanted: [UInt8] = template.bytes(type), !wanted.isEmpty else { return false }
                 return object.requested { $0.bytes(type) } != wanted
             }
-            if hasOtherName, isOutage { continue }
+        }
+        for (handle, object) in objects.all() where !object.isPrivate || mayUsePrivate(in: view) {
+            if isOutage, hasOtherName(object) { continue }
             do throws(Refusal) {
                 if try matches(object, template, session: session, in: view) { handles.append(handle) }
             } catch {
                 guard error.isTemporary else { continue }
-                guard hasOtherName else { throw error }
+                guard hasOtherName(object) else { throw error }
                 isOutage = true
             }
         }

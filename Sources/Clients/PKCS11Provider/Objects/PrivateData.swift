@@ -67,8 +67,8 @@ extension Library {
         guard template.bytes(CKA_VALUE) != nil, mayUsePrivate(in: view) else { return [] }
         let others = template.filter { $0.type != CKA.VALUE }
         var numbers: [UInt64] = []
-        for object in view.directory.keys
-        where object.sealedValue != nil && object.matches(others, checkValue: { [] }) {
+        for object in view.directory.keys where object.sealedValue != nil {
+            guard try object.matches(others, checkValue: { [] }) else { continue }
             if try unsealed(object, session: session, in: view).matches(template, checkValue: { [] }) {
                 numbers.append(object.number)
             }

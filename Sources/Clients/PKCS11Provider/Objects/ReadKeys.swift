@@ -47,8 +47,8 @@ extension SessionObject {
     }
 
     fileprivate var mayHaveSecret: Bool {
-        guard let objectClass: [UInt8] = requested({ $0.bytes(CKA_CLASS) }) else { return true }
-        return objectClass == ulongBytes(CKO.SECRET_KEY) || objectClass == ulongBytes(CKO.PRIVATE_KEY)
+        guard let objectClass: UInt64 = requested({ $0.number(CKA_CLASS) }) else { return true }
+        return objectClass == CKO.SECRET_KEY || objectClass == CKO.PRIVATE_KEY
     }
 
     static func maybeRead(_ template: [WireAttribute]) -> Bool {

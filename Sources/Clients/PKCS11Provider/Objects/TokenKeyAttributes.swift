@@ -84,27 +84,28 @@ extension Directory.Key {
 
     /// True when it has exactly these attributes.
     /// - Parameter checkValue: Computes what the directory need not have; asked only when all else fits.
-    func matches(_ template: [WireAttribute], checkValue: () -> [UInt8]?) -> Bool {
+    func matches(_ template: [WireAttribute], checkValue: () throws(Refusal) -> [UInt8]) throws(Refusal)
+        -> Bool
+    {
         func fits(_ attribute: WireAttribute, _ value: [UInt8]) -> Bool { attribute.value == .bytes(value) }
         let isChecked = { (attribute: WireAttribute) in
             attribute.type == UInt64(CKA_CHECK_VALUE) && self.objectClass == UInt64(CKO_SECRET_KEY)
         }
-        return template.allSatisfy { attribute in
-            if isChecked(attribute) { return true }
-            guard case .value(let value) = answer(attribute.type) else { return false }
-            return fits(attribute, value)
-        } && template.filter(isChecked).allSatisfy { wanted in checkValue().map { fits(wanted, $0) } == true }
+        for attribute in template where !isChecked(attribute) {
+            guard case .value(let value) = answer(attribute.type), fits(attribute, value) else {
+                return false
+            }
+        }
+        for attribute in template where isChecked(attribute) {
+            guard fits(attribute, try checkValue()) else { return false }
+        }
+        return true
     }
 }
 
 extension SessionObject {
     /// A CK_BBOOL that the application has set on this object or on the one it was copied from.
-    func flag(_ type: CK_ATTRIBUTE_TYPE) -> Bool? {
-        let recipe = recipe.withLock { $0 }
-        if let own = recipe.template.bool(type) { return own }
-        guard case .copy(.session(let original), _) = recipe else { return nil }
-        return original.flag(type)
-    }
+    func flag(_ type: CK_ATTRIBUTE_TYPE) -> Bool? { requested { $0.bool(type) } }
 
     /// What is known without asking an endpoint; nil when it has to be asked.
     func knownAnswer(_ type: UInt64) -> AttributeAnswer? {

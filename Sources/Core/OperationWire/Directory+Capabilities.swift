@@ -41,6 +41,32 @@ extension Directory.Endpoint {
 }
 
 extension [Directory.Endpoint] {
+    /// Presumes that an HSM behaves like another of its make wherever it has not been tried. It would otherwise count
+    /// as the only capable HSM, and its absence would turn the others' refusals into device errors.
+    /// - Parameter records: For each endpoint, what `setCapabilities` was given and the present revision of its token.
+    package mutating func presumeCapabilities(from records: [(profile: EndpointProfile, revision: String?)]) {
+        let measured: [Directory.Endpoint] = self
+        for (position, (profile, present)) in records.enumerated() {
+            guard let revision: String = profile.keys?.last?.revision ?? present else { continue }
+            // Providers remember what a make has refused, so an HSM with unknown restrictions may not serve as one.
+            let isAwaited: Bool = profile.restrictions == nil && measured[position].service == .out
+            let alike: [Directory.Endpoint] = zip(measured, records).compactMap { other, record in
+                record.profile.keys?.last?.revision == revision
+                    && (isAwaited || profile.restrictions == record.profile.restrictions) ? other : nil
+            }
+            guard let make: UInt64 = alike.first?.make, alike.allSatisfy({ $0.make == make }) else {
+                continue
+            }
+            self[position].make = make
+            for entry in alike.flatMap({ $0.capabilities })
+            where profile.keys?.entry(for: entry.variant) == nil
+                && self[position].capabilities.entry(for: entry.variant) == nil
+            {
+                self[position].capabilities.append(entry)
+            }
+        }
+    }
+
     /// What does not fit into one attribute is left out. Calls then find those refusals by trying.
     var encodedCapabilities: [UInt8] {
         var all: ByteWriter = ByteWriter(capacity: count * 8)

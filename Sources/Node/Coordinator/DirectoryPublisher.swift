@@ -298,6 +298,8 @@ extension DirectoryPublisher {
             directory.endpoints[position].combinesKeys =
                 listed(by: name)?.contains { $0.flags & (CKF.WRAP | CKF.UNWRAP | CKF.DERIVE) != 0 } ?? true
         }
+        directory.endpoints.presumeCapabilities(
+            from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
         directory.resultChecks = configuration.resultChecks
         directory.vendorMechanisms = offered.definitions
         return directory

@@ -69,7 +69,7 @@ package struct ErrorReply: Hashable, Sendable {
     package var reason: String?
     package var hsm: String?
 
-    fileprivate var isAboutDevice: Bool {
+    var isAboutDevice: Bool {
         returnValue == CKR.DEVICE_ERROR || returnValue == CKR.DEVICE_MEMORY
     }
 }

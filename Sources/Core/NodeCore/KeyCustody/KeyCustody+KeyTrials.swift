@@ -192,13 +192,24 @@ extension KeyCustody {
     mutating func take(_ refusal: RefusedCall, from name: EndpointName) {
         // With one HSM there is no route to choose.
         guard catalog.presentEndpoints.count > 1 else { return }
-        for variant in variants(behind: refusal)
-        where !avoidsGeneration(of: variant) || catalog.profile(of: name).allows(.import, variant) {
-            let triedAt: Instant? = endpoints[name]?.keyTrials.history[variant]?.usesTriedAt
-            if triedAt.map({ moment.now - $0 >= Self.useTrialPause }) != false {
-                queueTrial(of: variant, .uses, on: name, concernsOnlyUses: true)
+        for variant in variants(behind: refusal) {
+            queueUseTrial(of: variant, on: name)
+            // Routing presumes the same refusals of these until they have entries of their own.
+            for other in known.allEndpointNames
+            where other != name && trialRevision(of: other) == trialRevision(of: name)
+                && catalog.profile(of: other).keys?.entry(for: variant) == nil
+            {
+                queueUseTrial(of: variant, on: other)
             }
         }
+    }
+
+    private mutating func queueUseTrial(of variant: KeyVariant, on name: EndpointName) {
+        let triedAt: Instant? = endpoints[name]?.keyTrials.history[variant]?.usesTriedAt
+        guard !avoidsGeneration(of: variant) || catalog.profile(of: name).allows(.import, variant),
+            triedAt.map({ moment.now - $0 >= Self.useTrialPause }) != false
+        else { return }
+        queueTrial(of: variant, .uses, on: name, concernsOnlyUses: true)
     }
 
     /// Public keys are session objects on the HSMs, so the token host cannot name their pair.

@@ -40,6 +40,9 @@ extension Node {
             ?? known.reachableToken(at: name)?.mechanismDetails
     }
 
+    /// `TokenDescription.revision`; nil if the token is unreachable.
+    package func revision(of name: EndpointName) -> String? { known.reachableToken(at: name)?.revision }
+
     /// The members, ascending. A node that has not joined yet knows only those of its file.
     var topologyMembers: [NodeID] {
         let members = log.configuration.members

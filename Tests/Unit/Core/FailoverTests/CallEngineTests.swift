@@ -149,6 +149,58 @@ struct CallEngineTests {
         }
     }
 
+    @Test(arguments: 0..<3, [CKR.MECHANISM_INVALID, CKR.GENERAL_ERROR])
+    func aFailingHSMHidesARejectionOnlyIfItIsOfAnotherMake(_ failing: Int, _ value: UInt64) throws {
+        let rejection = OperationReply(
+            number: 1, returnValue: value, origin: value == CKR.GENERAL_ERROR ? .tokenHost : .module)
+        let isolated = OperationReply(number: 1, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        for make in ["usual", "other"] {
+            let records = (0..<3).map { Self.record(make: $0 == failing ? make : "usual") }
+            for (failure, creatingKey) in [
+                (Delivery.reply(isolated), nil), (.reply(isolated), failing),
+                (Self.error(CKR.DEVICE_ERROR), nil),
+            ] {
+                let (outcome, _) = try run(.freely, records: records, creatingKey: creatingKey) {
+                    $0 == failing ? failure : .reply(rejection)
+                }
+                let error = #expect(throws: CallError.self) { try outcome.get() }
+                #expect(error?.isOutage == (make == "other"))
+                #expect((error?.reply?.returnValue == value) == (make == "usual"))
+            }
+        }
+    }
+
+    @Test func anUntriedHSMIsPresumedToBehaveLikeItsMake() {
+        func profile(_ entries: [KeyCapabilities]?, restrictions: [String]? = []) -> EndpointProfile {
+            var profile = EndpointProfile.full
+            (profile.keys, profile.restrictions) = (entries, restrictions)
+            return profile
+        }
+        var unrelated = KeyCapabilities(KeyVariant(.rsa, size: nil, isMasterKey: false))
+        unrelated.revision = "usual"
+        let refusing = (profile([Self.record(make: "usual", signs: false)]), String?.none)
+        // Whether the last HSM gets the make and the refusal of the first.
+        func presumed(_ others: (profile: EndpointProfile, revision: String?)...) -> [Bool] {
+            let records: [(profile: EndpointProfile, revision: String?)] = [refusing] + others
+            var endpoints = records.map { record in
+                var endpoint = Directory.Endpoint(name: "", service: .out, socketPath: "")
+                endpoint.setCapabilities(record.profile)
+                return endpoint
+            }
+            endpoints.presumeCapabilities(from: records)
+            return [endpoints.last?.make == endpoints[0].make, endpoints.last?.capabilities.count == 1]
+        }
+        let (unmeasured, strict) = (
+            profile(nil, restrictions: nil), profile([unrelated], restrictions: ["no-export"])
+        )
+        #expect(presumed((profile([unrelated]), nil)) == [true, true])
+        #expect(presumed((unmeasured, "usual")) == [true, true])
+        #expect(presumed((profile([Self.record(make: "usual")]), "usual")) == [true, false])
+        #expect(presumed((strict, "usual")) == [false, false])
+        #expect(presumed((unmeasured, "other")) == [false, false])
+        #expect(presumed((strict, "usual"), (unmeasured, "usual")) == [false, false])
+    }
+
     @Test func anUnknownValueOfAWorkingHSMIsTriedOnceOnEachRoute() throws {
         let (outcome, asked) = try run(.freely) { _ in
             .reply(OperationReply(number: 1, returnValue: 0x8000_7777, origin: .tokenHost))

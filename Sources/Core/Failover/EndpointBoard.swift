@@ -118,6 +118,8 @@ final class EndpointCell: Sendable {
     let presence = RoutePresence()
     /// Its HSM was outvoted, and is not used before this time.
     let distrustedUntil = Atomic<Int64>(.min)
+    /// Its HSM has refused a call that another of its make has served. This holds until the route leaves the directory.
+    let differsFromMake: Atomic<Bool> = Atomic(false)
     private let state: Mutex<EndpointState>
 
     init(_ endpoint: RouterEndpoint) {

@@ -1,5 +1,6 @@
 import ClusterModel
 import OperationWire
+internal import Synchronization
 
 // A route is a token host: one HSM as reached by one node. The router chooses among routes rather than among HSMs,
 // because either part can fail by itself. Applications and nodes build the same table from a directory.
@@ -217,9 +218,20 @@ package final class RouteTable: Sendable {
 
     package func make(of route: Int) -> UInt64 { endpoints[routes[route].endpoint].make }
 
-    /// The routes to all HSMs of this one's make.
+    /// The routes to all HSMs of this one's make. One that is known to differ from them is a make of its own.
     func routes(withMakeOf route: Int) -> EndpointSet {
-        EndpointSet(first: routes.count).subset { make(of: $0) == make(of: route) }
+        let usual: EndpointSet = EndpointSet(first: routes.count).subset {
+            make(of: $0) == make(of: route)
+                && !router.board.cells[$0].differsFromMake.load(ordering: .relaxed)
+        }
+        return usual.contains(route) ? usual : router.device(at: route)
+    }
+
+    /// Records that HSMs have refused a call that the one on `route` has served. Trials do not find every policy.
+    func noteDifference(of refusing: EndpointSet, from route: Int) {
+        for other in refusing.subtracting(router.device(at: route)) where make(of: other) == make(of: route) {
+            router.board.cells[other].differsFromMake.store(true, ordering: .relaxed)
+        }
     }
 
     /// The routes between which a wrapped derived DES key can be compared. Nil if no two healthy HSMs would agree.

@@ -65,6 +65,16 @@ extension [Directory.Endpoint] {
                 self[position].capabilities.append(entry)
             }
         }
+        // HSMs whose trials disagree have different policies, so nothing else may be presumed of them.
+        for position in indices {
+            for entry in self[position].capabilities {
+                for case let use? in entry.refusals.map({ $0.capability.use }) {
+                    let refusal: String =
+                        "\(entry.variant.name) \(use.mechanism) \(use.function) \(use.hash ?? 0)"
+                    self[position].make &+= FNV1a.hash(refusal.utf8)
+                }
+            }
+        }
     }
 
     /// What does not fit into one attribute is left out. Calls then find those refusals by trying.

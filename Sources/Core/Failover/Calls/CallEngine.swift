@@ -339,7 +339,11 @@ package struct CallEngine {
     }
 
     /// Releases the call's places in the router. The driver cancels the requests that are still in flight.
-    package mutating func finish(at now: Instant) { routing.finish(at: now) }
+    package mutating func finish(at now: Instant) {
+        routing.finish(at: now)
+        guard !refusals.limited.isEmpty, case .complete(let result)? = conclusion else { return }
+        table.noteDifference(of: refusals.limited, from: result.route)
+    }
 
     private var needsAlternative: Bool {
         call.check.hasAlternative && routing.vote.confirmed == nil && !routing.vote.isDisputed

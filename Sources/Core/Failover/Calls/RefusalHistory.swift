@@ -15,6 +15,8 @@ struct RefusalHistory {
     private var isolatedErrors: [(reply: ErrorReply, device: EndpointSet)] = []
     /// They have refused the call itself, for whatever reason.
     private var refusing: EndpointSet = EndpointSet()
+    /// Their modules have given an error that shows a limit of the HSM, if another HSM serves the call.
+    private(set) var limited: EndpointSet = EndpointSet()
     /// They have returned a device error.
     private var failing: EndpointSet = EndpointSet()
     private var predicted: CallError?
@@ -27,6 +29,11 @@ struct RefusalHistory {
     /// - Parameter device: All routes to the HSM that has replied.
     mutating func note(_ reply: ReplyClass, to kind: RequestKind, from device: EndpointSet) {
         if case .refused = reply { refusing = refusing.union(device) }
+        if let refusal = reply.refusal, refusal.origin == .module,
+            CKR.mayShowLackOfCapability(refusal.returnValue)
+        {
+            limited = limited.union(device)
+        }
         switch reply {
         case .predictedRefusal(let error): predicted = error
         // Such an HSM may accept the keys and the call next time.
@@ -60,21 +67,22 @@ struct RefusalHistory {
             routes.reduce(capable) { $0.subtracting(table.routes(withMakeOf: $1)) }
         }
         // The refusal is reported if the other make is known to be down, because an application may need it to choose
-        // another template. A timeout leaves the outcome unknown.
+        // another template. A timeout leaves the outcome unknown, and so does the device error of an HSM that works.
         if case .deadlineExceeded = failure, call.mechanism != nil, error.isAboutRequest, !refusing.isEmpty,
             !unlike(refusing).intersection(call.eligible).isEmpty
         {
             return CallError(failure)
         }
+        let rejecting: EndpointSet = isolatedErrors.reduce(refusing) { $0.union($1.device) }
+        if call.mechanism != nil, error.isAboutRequest, !rejecting.isEmpty,
+            !unlike(rejecting).intersection(failing).isEmpty
+        {
+            return CallError(.deviceError)
+        }
         if error.isOutage, error.failure != .busy, let (reply, routes) = rejection(in: table),
             unlike(routes).isEmpty
         {
             return CallError(.unsuitable, reply: reply)
-        }
-        if let isolated = isolatedErrors.last(where: { $0.reply == error.reply }),
-            !unlike(isolated.device).intersection(failing).isEmpty
-        {
-            return CallError(.deviceError)
         }
         // The application has not asked for its key to be created again, so that refusal says less about its call.
         if let otherReply, let reply = error.reply, error.isAboutRequest, keyRefusals.contains(reply) {
@@ -104,5 +112,14 @@ struct RefusalHistory {
             if table.router.deviceCount(agreeing) > 1 { return (reply, agreeing.union(lackingMechanism)) }
         }
         return nil
+    }
+}
+
+extension ReplyClass {
+    fileprivate var refusal: ErrorReply? {
+        switch self {
+        case .unsuitable(_, let error, _), .refused(let error, _), .predictedRefusal(let error): error.reply
+        default: nil
+        }
     }
 }

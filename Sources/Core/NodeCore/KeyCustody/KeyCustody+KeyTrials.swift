@@ -194,10 +194,11 @@ extension KeyCustody {
         guard catalog.presentEndpoints.count > 1 else { return }
         for variant in variants(behind: refusal) {
             queueUseTrial(of: variant, on: name)
-            // Routing presumes the same refusals of these until they have entries of their own.
+            // Routing compares the results of HSMs with the same firmware, so all of them need the trial.
             for other in known.allEndpointNames
             where other != name && trialRevision(of: other) == trialRevision(of: name)
-                && catalog.profile(of: other).keys?.entry(for: variant) == nil
+                && (catalog.profile(of: other).keys?.entry(for: variant) == nil
+                    || endpoints[other]?.keyTrials.history[variant]?.usesTriedAt == nil)
             {
                 queueUseTrial(of: variant, on: other)
             }

@@ -125,8 +125,23 @@ package struct Qualification: Hashable, Sendable, Codable {
     package var latencyMicroseconds: Int64 = 0
     /// Set if a trial failed with an error that a faulty HSM also returns.
     package var isDoubtful: Bool?
+    /// The raw values of the restrictions that rest on such errors.
+    package var doubtfulRestrictions: [String]?
     /// Set if the HSM is full, which prevents the trials with token objects.
     package var fullError: String?
+
+    /// The doubtful trial that denies an import or export which the HSM has shown with the same firmware. The HSM is
+    /// then more likely faulty than restricted, so the results must not be recorded.
+    package func doubtfulLoss(after earlier: EndpointProfile, revision: String?) -> Trial? {
+        guard earlier.restrictions != nil, revision != nil, earlier.keys?.last?.revision == revision else {
+            return nil
+        }
+        let lost: [String] = [HSMRestriction.noImport, .noExport, .noPrivateExport]
+            .filter { !earlier.has($0) && doubtfulRestrictions?.contains($0.rawValue) == true }.map {
+                $0.rawValue
+            }
+        return trials.first { $0.restriction.map(lost.contains) == true }
+    }
 
     /// When to repeat trials with doubtful results: after a minute, then at doubling intervals of up to 34 hours.
     package static func pause(afterDoubts count: Int) -> Duration { .seconds(60 << min(count, 11)) }

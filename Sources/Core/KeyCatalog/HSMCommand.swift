@@ -88,6 +88,8 @@ package struct TrialResults: Hashable, Sendable, Codable {
     package var profile: EndpointProfile
     package var hashes: [OAEPHash]
     package var transportKeys: [[UInt8]]
+    /// Has the leader repeat the trials. It is not stored.
+    package var isDoubtful: Bool?
 
     /// Keeps the earlier results of trials that were not repeated.
     /// - Parameter pinned: The transport key that the token must have.
@@ -101,7 +103,7 @@ package struct TrialResults: Hashable, Sendable, Codable {
         if let pinned, !qualification.transportKeys.contains(pinned.modulus) {
             profile.restrictions?.append(HSMRestriction.noTransportKey.rawValue)
         }
-        hashes = qualification.hashes
+        (hashes, isDoubtful) = (qualification.hashes, qualification.isDoubtful)
         transportKeys = qualification.transportKeys
     }
 }

@@ -10,6 +10,8 @@ final class TrialRun {
     private let hsm: TokenOperator
     private var result: Qualification
     private let objects: TrialObjects
+    /// How many trials have failed with an ambiguous error.
+    private var doubts: Int = 0
 
     private static let block = [UInt8](repeating: 0, count: 16)
     static let label = "HSMCluster trial"
@@ -61,14 +63,18 @@ final class TrialRun {
         -> Bool
     {
         let (trial, rejection) = try hsm.trial(name, body)
-        if rejection?.isDoubtful == true { result.isDoubtful = true }
+        let isDoubtful: Bool = rejection?.isDoubtful == true
+        if isDoubtful { (result.isDoubtful, doubts) = (true, doubts + 1) }
         result.trials.append(trial)
-        if trial.error != nil, let restriction { conclude(restriction) }
+        if trial.error != nil, let restriction { conclude(restriction, isDoubtful: isDoubtful) }
         return trial.error == nil
     }
 
     /// Attributes a restriction to the last trial.
-    private func conclude(_ restriction: HSMRestriction) {
+    private func conclude(_ restriction: HSMRestriction, isDoubtful: Bool) {
+        if isDoubtful {
+            result.doubtfulRestrictions = (result.doubtfulRestrictions ?? []) + [restriction.rawValue]
+        }
         result.trials[result.trials.count - 1].restriction = restriction.rawValue
         result.profile.restrictions?.append(restriction.rawValue)
     }
@@ -111,13 +117,16 @@ final class TrialRun {
         try trial("generate or find a transport key", .noImport) { transport = try hsm.trialTransportKey() }
         guard let transport else { return }
         defer { hsm.release(transport) }
+        let earlierDoubts: Int = doubts
         for hash in OAEPHash.allCases {
             let works = try trial("unwrap with RSA-OAEP and \(hash == .sha1 ? "SHA-1" : "SHA-256")", nil) {
                 try hsm.unwrapTemporaryKey(with: transport, hash)
             }
             if works { result.hashes.append(hash) }
         }
-        if !result.hashes.contains(.sha1) { conclude(result.hashes.isEmpty ? .noImport : .noOAEPWithSHA1) }
+        if !result.hashes.contains(.sha1) {
+            conclude(result.hashes.isEmpty ? .noImport : .noOAEPWithSHA1, isDoubtful: doubts > earlierDoubts)
+        }
         var destination = transport.publicKey
         destination.hashes = result.hashes.isEmpty ? OAEPHash.allCases : result.hashes
         destination.wraps = KeyWrap.allCases

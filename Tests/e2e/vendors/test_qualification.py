@@ -7,7 +7,7 @@ from signal import SIGKILL
 import pytest
 
 from e2e.support.commands import wait_for
-from e2e.vendors.cms import direct
+from e2e.vendors.cms import connect, direct
 
 TWO = {"hsm-a": "", "hsm-b": ""}
 CAPABILITIES = ("generate", "import", "export")
@@ -123,3 +123,18 @@ def test_distant_import_only_hsm_before_it_is_added(cluster):
     assert any(trial["name"] == "adopt (sign): proof" and trial["passed"] for trial in report["hsm"]["trials"])
     with direct(cluster, "hsm-c") as token:
         assert token.module.find(token.handle) == [], "objects left behind"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["C_WrapKey 0x5", "C_UnwrapKey 0x2"])
+@pytest.mark.cluster(vendors=TWO, nodes=1)
+def test_passing_fault_during_a_check_is_not_recorded_as_policy(cluster, fault):
+    cms = connect(cluster)
+    cms.generate("before", ENCRYPT=True)
+    assert cluster.cli("endpoints", "check").returncode == 0
+    for name in TWO:
+        cluster.order(name, fault)
+    assert "worked earlier with the same firmware" in " ".join(cluster.cli("endpoints", "check", ok=False).text.split())
+    for name in TWO:
+        cluster.order(name)
+    cms.encrypt(cms.generate("after", ENCRYPT=True))

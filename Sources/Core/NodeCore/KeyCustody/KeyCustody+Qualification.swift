@@ -94,11 +94,13 @@ extension KeyCustody {
             state.revision = known.reachableToken(at: name)?.revision
             let pinned =
                 supportsCapabilities && state.revision != nil ? catalog.endpoints[name]?.transportKey : nil
-            propose(
-                .hsm(
-                    .recordTrials(
-                        name, TrialResults(qualification, after: catalog.profile(of: name), pinned: pinned))),
-                for: .upkeep("qualify \(name)"))
+            let earlier: EndpointProfile = catalog.profile(of: name)
+            if qualification.doubtfulLoss(after: earlier, revision: state.revision) == nil {
+                let results: TrialResults = TrialResults(qualification, after: earlier, pinned: pinned)
+                propose(.hsm(.recordTrials(name, results)), for: .upkeep("qualify \(name)"))
+            } else {
+                upkeep.remove("qualify \(name)")
+            }
         } else {
             upkeep.remove("qualify \(name)")
             state.failures += 1

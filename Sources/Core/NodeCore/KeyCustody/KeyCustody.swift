@@ -137,7 +137,12 @@ struct KeyCustody: Sendable {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
             unappliedIntents[intent.operation] = nil
-        case (.hsm(.recordTrials(let name, _)), _):
+        case (.hsm(.recordTrials(let name, let results)), _):
+            // An operator's check may have recorded them.
+            if results.isDoubtful == true, endpoints[name]?.qualification.retestAt == nil {
+                endpoints[name, default: EndpointCare()].qualification.retestAt =
+                    moment.now + Qualification.pause(afterDoubts: 0)
+            }
             // The entries have been discarded, so they may be tried again at once.
             if catalog.profile(of: name).keys == nil { endpoints[name]?.keyTrials.history = [:] }
             retryCopies(involving: name)

@@ -85,6 +85,17 @@ extension ClusterEndpoints {
             return report([trials.unfinished("policy", answer)])
         }
         trials.note(found.trials)
+        if let trial = found.doubtfulLoss(after: recorded, revision: token.revision) {
+            return report([
+                .init(
+                    trial.name, .failed,
+                    detail:
+                        "\(trial.error ?? "no form is accepted"); this worked earlier with the same firmware",
+                    whatToDo:
+                        "Look for a fault in the HSM's own log, and repeat the command. If its policy has been "
+                        + "changed on purpose, remove and enable the endpoint.")
+            ])
+        }
         let pinned = isMember ? node.catalog.endpoints[name]?.transportKey : nil
         let results = TrialResults(found, after: recorded, pinned: token.revision == nil ? nil : pinned)
         let command = CatalogCommand.hsm(.recordTrials(name, results))

@@ -35,7 +35,7 @@ extension DataService {
         let isExhausted =
             isError && operation.kind != .generate && operation.kind != .other
             && custodian.meaning.isLackOfCapacity(value)
-        recentCalls.end(operation.kind, reply, blamesHSM: isTrouble || isExhausted, at: RingClock.now())
+        recentCalls.end(operation, reply, blamesHSM: isTrouble || isExhausted, at: RingClock.now())
         // If the HSM has passed its health check, the error comes from the token host, and input may have caused it.
         if isTrouble, reply.origin == .module || value == .tokenNotPresent {
             saturation.isFailing = true

@@ -20,6 +20,9 @@ final class RecentCalls: Sendable {
         var lastError = CKR.OK
         /// Calls in progress that may rightly take minutes.
         var generations = 0
+        /// The mechanisms that the HSM has completed for this process, and the latest of them.
+        var completed: Set<UInt64> = []
+        var latest: UInt64?
         var creation: (failure: CreationFailure, at: Int64)?
     }
 
@@ -29,17 +32,27 @@ final class RecentCalls: Sendable {
         if kind == .generate { state.withLock { $0.generations += 1 } }
     }
 
-    /// - Parameter blamesHSM: The call has failed, and its arguments are not the cause.
-    func end(_ kind: CallKind?, _ reply: OperationReply, blamesHSM: Bool, at now: Int64) {
-        guard let kind else { return }
+    /// - Parameter blamesHSM: The call has failed with an error that a faulty or busy HSM returns.
+    func end(_ operation: OperationWire.Operation, _ reply: OperationReply, blamesHSM: Bool, at now: Int64) {
+        guard let kind: CallKind = operation.kind else { return }
+        let mechanism: UInt64? = operation.mechanism?.type
+        // Modules also return these for invalid calls, and the HSM has passed its health check.
+        let isAmbiguous: Bool =
+            reply.origin == .tokenHost
+            && [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED].contains(reply.returnValue)
         state.withLock { state in
             if kind == .generate { state.generations -= 1 }
+            if isAmbiguous, let mechanism, !state.completed.contains(mechanism) { return }
             if blamesHSM {
                 state.failures = state.failedAt > now - Self.memory ? state.failures + 1 : 1
                 (state.failedAt, state.lastError) = (now, reply.returnValue)
             } else if !reply.isFailure, kind != .random, kind != .other {
                 // Random numbers and attributes can come from the module alone.
                 (state.succeededAt, state.failures) = (now, 0)
+                if case .streamBegin = operation { return }
+                guard let mechanism, mechanism != state.latest else { return }
+                state.completed.insert(mechanism)
+                state.latest = mechanism
             }
         }
     }

@@ -1,4 +1,4 @@
-"""An invalid call keeps its own error while one of several identical HSMs is unavailable."""
+"""Invalid calls and failing HSMs are not mistaken for each other."""
 
 import os
 import random
@@ -9,6 +9,7 @@ import pytest
 
 from e2e.makes.calls import compute
 from e2e.makes.variants import RSA2048
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism
 from e2e.support.faults import FAULTS, HOLD_SECONDS
 from e2e.support.session import outcome
@@ -42,3 +43,22 @@ def test_invalid_calls_keep_their_errors(cluster, fault):
             session("C_DestroyObject", aes)
         injector.result()
     assert outcomes == {("MECHANISM_INVALID", "KEY_SIZE_RANGE", "GENERAL_ERROR")}
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": ""})
+def test_general_error_counts_against_an_hsm_only_for_a_mechanism_that_has_worked(cluster):
+    def states(mechanism):
+        assert outcome(session.use, "Sign", mechanism, key) == "GENERAL_ERROR"
+        time.sleep(0.2)
+        return {endpoint["state"] for endpoint in cluster.status()["endpoints"]}
+
+    with cluster.application() as session:
+        key = session.aes("mac", SIGN=True)
+        # The status remembers a success for three seconds.
+        assert [states("ECDSA") for _ in range(25)] == [{"in service"}] * 25
+        for _ in range(20):
+            session.use("Sign", "AES_CMAC", key)
+        for name in "hsm-a", "hsm-b":
+            cluster.order(name, "C_Sign 0x5")
+        wait_for("a failing HSM", lambda: "failing" in states("AES_CMAC"))

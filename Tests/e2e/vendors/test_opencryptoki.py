@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from e2e.makes.calls import compute
 from e2e.makes.scenario import ROTATION_SECONDS
-from e2e.makes.variants import RSA1024
+from e2e.makes.variants import PAIRS, RSA1024
 from e2e.support.cryptoki import SOFTHSM, Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, outcome
 from e2e.vendors.test_qualification import qualify
@@ -83,3 +83,12 @@ def test_added_softhsm_takes_no_hash_from_generated_pairs(cluster):
             assert compute(session, "Decrypt", mechanism, key.handle, key.public.encrypt(BLOCK, scheme)) == BLOCK
             key.destroy(session)
             time.sleep(ROTATION_SECONDS)
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, endpoints=["hsm-a", "hsm-b"], hsm="opencryptoki", key=False)
+def test_key_with_which_no_hsm_signs_is_not_called_unextractable(cluster):
+    cluster.await_service()
+    with cluster.application() as session:
+        p256 = next(pair for pair in PAIRS if pair.name == "p256")
+        assert outcome(p256.supply, session, TOKEN=True) == "MECHANISM_INVALID"

@@ -131,15 +131,18 @@ def test_repair_and_promotion_need_no_identifier_twice(new_cluster, rules):
     def sources():
         return set(next(key for key in cluster.json("keys", "states") if key["label"] == label)["sources"])
 
-    def stored(name):
+    def identifiers(token):
         """The CKA_IDs of the master key and the pair's private key."""
-        with direct(cluster, name) as token:
-            pairs = token.module.find(token.handle, CLASS="CKO_PRIVATE_KEY", KEY_TYPE="CKK_EC")
-            return {token.get(key, "ID") for key in token.find(label) + pairs}
+        pairs = token.module.find(token.handle, CLASS="CKO_PRIVATE_KEY", KEY_TYPE="CKK_EC")
+        return {token.get(key, "ID") for key in token.find(label) + pairs}
 
-    def lose(name, identifiers):
+    def stored(name):
         with direct(cluster, name) as token:
-            for identifier in identifiers:
+            return identifiers(token)
+
+    def lose(name, lost):
+        with direct(cluster, name) as token:
+            for identifier in lost:
                 (cluster.folder / f"{name}.control.invalidated-{identifier.hex()}").touch()
                 for key in token.module.find(token.handle, ID=identifier):
                     token("C_DestroyObject", key)
@@ -161,7 +164,9 @@ def test_repair_and_promotion_need_no_identifier_twice(new_cluster, rules):
     for _ in range(2):
         lost = stored(restricted)
         lose(restricted, lost)
-        wait_for("the repair", lambda lost=lost: len(stored(restricted) - lost) == len(lost))
+        # Each login rewrites a file of SoftHSM, and breaks the token for another process that reads it at that moment.
+        with direct(cluster, restricted) as token:
+            wait_for("the repair", lambda lost=lost, token=token: len(identifiers(token) - lost) == len(lost))
         await_replicas(cluster, label, THREE)
         await_replicas(cluster, "pair", THREE)
         serves_alone(restricted)

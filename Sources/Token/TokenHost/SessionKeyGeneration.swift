@@ -121,11 +121,13 @@ extension DataWorker {
 
     private static func failure(_ error: any Error) -> EndpointFailure {
         switch error {
-        case let failure as EndpointFailure: failure
-        case let error as PKCS11Error: EndpointFailure(error, during: "package")
-        // The storage key has vanished, as on an HSM that is being emptied.
+        // The transport key or the storage key has vanished, as on an HSM that is being emptied.
+        case let failure as EndpointFailure where failure.kind == .keyNotFound:
+            EndpointFailure(.tokenNotFound, detail: failure.detail)
         case let refusal as DataRefusal where refusal == .keyHandle:
             EndpointFailure(.tokenNotFound, detail: "package: no storage key")
+        case let failure as EndpointFailure: failure
+        case let error as PKCS11Error: EndpointFailure(error, during: "package")
         default: EndpointFailure(.mechanismMissing, detail: "package: \(error)")
         }
     }

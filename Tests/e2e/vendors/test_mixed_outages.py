@@ -4,13 +4,15 @@ import os
 import time
 
 import pytest
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
+from e2e.makes.calls import compute
 from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
-from e2e.vendors.cms import connect
+from e2e.vendors.cms import connect, direct
 from e2e.vendors.test_capabilities import check_macs_of_generated_keys, only_first_endpoint
 from e2e.vendors.test_policies import THREE, TWO, hsms
 
@@ -251,3 +253,52 @@ def test_key_is_created_without_an_hsm_whose_export_fails(cluster):
 def test_import_that_too_few_hsms_can_hold_is_prohibited(cluster):
     cms = connect(cluster)
     assert outcome(cms.create, "imported", **AES, VALUE=os.urandom(32), ENCRYPT=True) == "ACTION_PROHIBITED"
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "", "hsm-b": "no-gcm"})
+def test_policy_that_no_trial_finds_is_learned_from_calls(cluster):
+    cms = connect(cluster)
+    value, gcm = os.urandom(32), Mechanism("AES_GCM", (BLOCK[:12], 12, 96, None, 0, 128))
+    key = cms.import_key("data", value, ENCRYPT=True)
+    refused = cluster.calls("hsm-b").count("C_EncryptInit")
+
+    def has_reached_both():
+        assert compute(cms, "Encrypt", gcm, key, BLOCK) == AESGCM(value).encrypt(BLOCK[:12], BLOCK, None)
+        return cluster.calls("hsm-b").count("C_EncryptInit") > refused
+
+    wait_for("a refusal", has_reached_both)
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    wait_for("the outage", lambda: outcome(compute, cms, "Encrypt", gcm, key) != "OK")
+    assert outcome(compute, cms, "Encrypt", gcm, key) == "DEVICE_ERROR"
+
+
+@pytest.mark.long
+@hsms({"hsm-a": "", "hsm-b": "no-cmac"})
+def test_hsms_whose_trials_differ_are_different_makes(cluster):
+    for name in TWO:
+        cluster.cli("endpoints", "qualify", name, "--key-type=aes256")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms = connect(cluster)
+    key = cms.create("mac", **AES, TOKEN=False, VALUE=BLOCK, SIGN=True)
+    wait_for("the outage", lambda: outcome(cms.sign, key, "AES_CMAC") != "OK")
+    assert outcome(cms.sign, key, "AES_CMAC") == "DEVICE_ERROR"
+
+
+@pytest.mark.long
+@hsms(TWO)
+def test_session_keys_are_not_generated_on_an_hsm_that_has_lost_its_transport_key(cluster):
+    cms = connect(cluster)
+    # The first key makes the cluster create the storage key.
+    cms.aes(TOKEN=False)
+    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
+    with direct(cluster, "hsm-a") as token:
+        for handle in token.module.find(token.handle, KEY_TYPE="CKK_RSA"):
+            token("C_DestroyObject", handle)
+    keys = []
+    for _ in range(10):
+        keys.append(cms.aes(TOKEN=False, ENCRYPT=True))
+        time.sleep(ROTATION_SECONDS)
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.find("any")
+    assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 10

@@ -79,7 +79,7 @@ extension ClusterAccess {
     /// How long an endpoint may take to sign.
     fileprivate static let signingDeadline = Duration.seconds(10)
 
-    /// Signs the last record, unless it is a valid signature.
+    /// Signs the last record, unless it is a valid signature of all others.
     func signAudit() async {
         let node = await onLoop { $0.snapshot }
         let trail = node.catalog.audit
@@ -102,12 +102,12 @@ extension ClusterAccess {
             Identifier128.fresh())
     }
 
-    /// Earlier versions recorded signatures without verifying them.
+    /// Records can be added while an HSM signs. Earlier versions also recorded signatures without verifying them.
     private static func isSignature(_ record: AuditRecord, by key: ManagedKey?) -> Bool {
         guard record.action == AuditChain.signingAction else { return false }
-        guard let signature = AuditChain.Signature(subject: record.subject, outcome: record.outcome) else {
-            return false
-        }
+        guard let signature = AuditChain.Signature(subject: record.subject, outcome: record.outcome),
+            signature.record == record.number - 1
+        else { return false }
         return key?.signatureKey?.verifies(signature.bytes, of: signature.message) != false
     }
 }

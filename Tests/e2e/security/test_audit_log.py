@@ -190,3 +190,22 @@ def test_an_export_continues_after_a_restore(cluster):
     assert len(cluster.json("audit", "verify", "--file", "audit.jsonl", "--signer", "audit.pem")["restoredAfter"]) == 1
     page = (REPOSITORY / "docs/operate/audit.md").read_text()
     cluster.run(sys.executable, "-c", re.search("```python\n(.*?)```", page, re.DOTALL)[1])
+
+
+@pytest.mark.long
+@pytest.mark.cluster(shared=False, nodes=1, vendors={"hsm-a": "", "hsm-b": ""})
+def test_records_that_are_added_while_an_hsm_signs_are_signed_too(cluster):
+    def is_signed():
+        return (cluster.try_json("audit", "verify") or {}).get("unsigned") == 0
+
+    def signings():
+        return sum(cluster.calls(name).count("C_SignInit") for name in cluster.endpoints)
+
+    wait_for("the first signature", is_signed)
+    for name in cluster.endpoints:
+        cluster.order(name, "C_Sign delay=3000")
+    before = signings()
+    cluster.json("endpoints", "drain", "hsm-b", "--yes")
+    wait_for("an HSM to sign", lambda: signings() > before)
+    cluster.json("endpoints", "enable", "hsm-b")
+    wait_for("the last signature", is_signed)

@@ -70,7 +70,7 @@ def test_qualify_predicts_that_softhsm_cannot_send_it_private_keys(cluster):
 
 
 @pytest.mark.long
-@pytest.mark.cluster(nodes=1, endpoints=["hsm-a", "hsm-b"], hsm="opencryptoki", key=False)
+@pytest.mark.cluster(shared=False, endpoints=["hsm-a", "hsm-b"])
 def test_added_softhsm_takes_no_hash_from_generated_pairs(cluster):
     mechanism = Mechanism("RSA_PKCS_OAEP", ("CKM_SHA256", "CKG_MGF1_SHA256", 1, None, 0))
     scheme = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
@@ -86,7 +86,7 @@ def test_added_softhsm_takes_no_hash_from_generated_pairs(cluster):
 
 
 @pytest.mark.long
-@pytest.mark.cluster(nodes=1, endpoints=["hsm-a", "hsm-b"], hsm="opencryptoki", key=False)
+@pytest.mark.cluster(shared=False, endpoints=["hsm-a", "hsm-b"])
 def test_key_with_which_no_hsm_signs_is_not_called_unextractable(cluster):
     cluster.await_service()
     with cluster.application() as session:

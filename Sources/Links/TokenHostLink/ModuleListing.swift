@@ -88,6 +88,10 @@ package struct ModuleProbeFailure: Error, Hashable, Sendable, CustomStringConver
 package enum ModuleProbe {
     /// The argument that makes hsmtokend list the slots of the module that follows.
     package static let argument = "--list-slots"
+    /// Follows the module to leave out the mechanisms, each of which may cost a request to a distant HSM.
+    package static let briefArgument = "--brief"
+    /// The time after which such a child ends by itself, in case its parent has been killed.
+    package static let briefSeconds: UInt32 = 30
     /// The most slots of a listing.
     package static let slots = 256
     /// The most bytes of an answer.
@@ -101,9 +105,11 @@ package enum ModuleProbe {
     ///   - executable: the program hsmtokend.
     ///   - environment: variables for the module, beside a few of this process's own.
     package static func list(
-        _ module: String, executable: String, environment: [String: String] = [:], deadline: Duration
+        _ module: String, executable: String, environment: [String: String] = [:], isBrief: Bool = false,
+        deadline: Duration
     ) throws(ModuleProbeFailure) -> ModuleListing {
-        let (child, output) = try start(module, executable, environment)
+        let (child, output) = try start(
+            [argument, module] + (isBrief ? [briefArgument] : []), executable, environment)
         defer { close(output) }
         let end = SuspendingClock.now + deadline
         var bytes: [UInt8] = []
@@ -134,7 +140,7 @@ package enum ModuleProbe {
     }
 
     private static func start(
-        _ module: String, _ executable: String, _ environment: [String: String]
+        _ arguments: [String], _ executable: String, _ environment: [String: String]
     ) throws(ModuleProbeFailure) -> (child: pid_t, output: Int32) {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { throw ModuleProbeFailure("cannot create a pipe") }
@@ -152,7 +158,7 @@ package enum ModuleProbe {
         }
         let variables = kept + environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
         var child: pid_t = 0
-        let result = withCStrings([executable, argument, module]) { arguments in
+        let result = withCStrings([executable] + arguments) { arguments in
             withCStrings(variables) { posix_spawn(&child, executable, &actions, nil, arguments, $0) }
         }
         close(ends[1])

@@ -17,7 +17,13 @@ enum Hsmtokend {
 
     static func main() {
         if CommandLine.arguments.count == 3, CommandLine.arguments[1] == ModuleProbe.argument {
-            listSlots(CommandLine.arguments[2])
+            listSlots(CommandLine.arguments[2], isBrief: false)
+        }
+        if CommandLine.arguments.count == 4, CommandLine.arguments[1] == ModuleProbe.argument,
+            CommandLine.arguments[3] == ModuleProbe.briefArgument
+        {
+            alarm(ModuleProbe.briefSeconds)
+            listSlots(CommandLine.arguments[2], isBrief: true)
         }
         if CommandLine.arguments.dropFirst() == [HostRequest.argument] {
             leave(ExitStatus.system, "cannot start a token host: \(HostRequest.follow())")
@@ -49,12 +55,12 @@ enum Hsmtokend {
         _exit(server.run())
     }
 
-    /// For `hsmcluster connections scan`: no PIN comes near this process.
-    private static func listSlots(_ module: String) -> Never {
+    /// For `hsmcluster connections scan` and `StaleModuleCheck`: no PIN comes near this process.
+    private static func listSlots(_ module: String, isBrief: Bool) -> Never {
         guard ProcessGuard.harden() else {
             leave(ExitStatus.system, "cannot disable core dumps")
         }
-        _exit(SlotLister.run(module))
+        _exit(SlotLister.run(module, isBrief: isBrief))
     }
 
     private static func leave(_ status: Int32, _ reason: String) -> Never {

@@ -228,11 +228,21 @@ final class Custodian: Sendable {
             case nil: break
             }
             shared.change { $0.busySince = nil }
+            if let token = watch.description {
+                backend.checkForStaleModule(token, replace: replaceStaleModule)
+            }
             if let reason = watch.restartReason {
                 watch.restartReason = nil
                 inbox.post(.restartWanted(reason: reason))
             }
         }
+    }
+
+    /// Without the node, no process would replace this one, which can still use the keys that it knows.
+    @Sendable private func replaceStaleModule() -> Bool {
+        guard isNodeResponding else { return false }
+        inbox.post(.restartWanted(reason: "C_GetTokenInfo fails in this process, but works in a new one"))
+        return true
     }
 
     private func close() {

@@ -15,6 +15,9 @@ package protocol EndpointBackend: Sendable {
     func inspect() throws(EndpointFailure) -> TokenDescription
     /// Whether this token is still present. Cheaper than `inspect()`, which follows if it returns false.
     func isPresent(_ token: TokenDescription) -> Bool
+    /// Calls `replace` later, on another thread, if the module has a fault that it would not have in a new process.
+    /// Costs nothing unless the latest health check has met such a fault.
+    func checkForStaleModule(_ token: TokenDescription, replace: @escaping @Sendable () -> Bool)
     /// The age of the oldest call into the module; nil if the backend does not track calls. Called by any thread.
     var longestCallMilliseconds: Int64? { get }
     /// The PKCS#11 function of that call.
@@ -42,6 +45,7 @@ extension EndpointBackend {
         } catch { throw EndpointFailure(error, during: "read the token's flags") }
     }
     package func isPresent(_ token: TokenDescription) -> Bool { false }
+    package func checkForStaleModule(_ token: TokenDescription, replace: @escaping @Sendable () -> Bool) {}
     package var longestCallMilliseconds: Int64? { nil }
     package var oldestFunction: String? { nil }
 }

@@ -30,6 +30,7 @@ package final class PKCS11Backend: EndpointBackend {
     /// The folder that lists the session objects which the token has stored.
     private let journal: String
     private let cleanup: LeftoverCleanup = LeftoverCleanup()
+    private let staleModuleCheck: StaleModuleCheck
     // Never held during a call into the module: that call may not return.
     private let shared = Monitor<State>(State())
 
@@ -38,6 +39,7 @@ package final class PKCS11Backend: EndpointBackend {
         modulePath = configuration.modulePath
         tokenURI = configuration.tokenURI
         journal = configuration.socketPath + ".temporaries"
+        staleModuleCheck = StaleModuleCheck(configuration)
         ModuleFailures.current = ModuleFailures(FailureMeaning(configuration).table)
     }
 
@@ -63,6 +65,11 @@ package final class PKCS11Backend: EndpointBackend {
     package func isPresent(_ token: TokenDescription) -> Bool {
         if let open = dataToken() { cleanup.start(on: open) }
         return (try? anchor())?.operation.isPresent(serialNumber: token.serialNumber) == true
+    }
+
+    package func checkForStaleModule(_ token: TokenDescription, replace: @escaping @Sendable () -> Bool) {
+        guard (try? anchor())?.operation.hasFailedInfo == true, let open = dataToken() else { return }
+        staleModuleCheck.start(on: open, known: token, replace: replace)
     }
 
     package var longestCallMilliseconds: Int64? { ModuleCalls.longestMilliseconds }

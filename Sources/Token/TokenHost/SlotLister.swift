@@ -12,10 +12,10 @@ import WireFormat
 package enum SlotLister {
     /// Loads `module`, writes one CBOR item and returns an exit status. Call it once, and end the process after it with
     /// _exit: the module may have left threads behind.
-    package static func run(_ module: String) -> Int32 {
+    package static func run(_ module: String, isBrief: Bool) -> Int32 {
         let output = dup(STDOUT_FILENO)
         guard output >= 0, dup2(STDERR_FILENO, STDOUT_FILENO) >= 0 else { return 1 }
-        guard let bytes = try? CBOREncoder.encode(answer(module)) else { return 1 }
+        guard let bytes = try? CBOREncoder.encode(answer(module, isBrief: isBrief)) else { return 1 }
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { write(output, $0.baseAddress, $0.count) }
@@ -26,7 +26,7 @@ package enum SlotLister {
         return 0
     }
 
-    private static func answer(_ path: String) -> ModuleProbeAnswer {
+    private static func answer(_ path: String, isBrief: Bool) -> ModuleProbeAnswer {
         if let objection = ModuleFile.objection(to: path) { return .failure(objection) }
         let module: Module
         do {
@@ -40,20 +40,20 @@ package enum SlotLister {
             return .listing(
                 ModuleListing(
                     library: info.libraryDescription, manufacturer: info.manufacturer,
-                    version: info.libraryVersion, slots: slots.map(describe)))
+                    version: info.libraryVersion, slots: slots.map { describe($0, isBrief: isBrief) }))
         } catch {
             return .failure("the module loads, but does not list its slots: \(error)")
         }
     }
 
-    private static func describe(_ slot: Slot) -> SlotListing {
+    private static func describe(_ slot: Slot, isBrief: Bool) -> SlotListing {
         var listing = SlotListing(id: UInt64(slot.id), slotDescription: "")
         do {
             let info = try slot.info()
             listing.slotDescription = info.slotDescription
             guard info.isTokenPresent else { return listing }
             let token = try slot.token.info()
-            let mechanisms = (try? slot.token.mechanisms()) ?? []
+            let mechanisms = isBrief ? [] : (try? slot.token.mechanisms()) ?? []
             listing.token = TokenListing(
                 label: token.label, serialNumber: token.serialNumber, manufacturer: token.manufacturer,
                 model: token.model, flags: words(token.flags),

@@ -15,6 +15,8 @@ package final class TokenOperator {
     var session: Session
     let cache: TokenCache
     private var lastInfo: TokenInfo?
+    /// The latest `info()` has returned `lastInfo`, because C_GetTokenInfo failed.
+    package private(set) var hasFailedInfo = false
     private var checksLogin = false
     /// Master keys that cards' keys were derived from, by CKA_ID. An entry is replaced when its handle is invalid.
     var masters: [[UInt8]: MasterObject] = [:]
@@ -255,17 +257,17 @@ package final class TokenOperator {
         return details
     }
 
-    /// What the token says of itself, or has said earlier. SoftHSM reads this from a file that every login, of any
-    /// process, writes anew; whoever reads it in that instant gets CKR_GENERAL_ERROR from then on, although
-    /// the token works. So a token that still makes random numbers counts as present.
+    /// What the token says of itself, or has said earlier. A token that fails with CKR_GENERAL_ERROR may still be able
+    /// to use its keys, so it counts as present while it makes random numbers. The token host looks for the cause.
     func info() throws -> TokenInfo {
         do {
             let info = try token.info()
-            lastInfo = info
+            (lastInfo, hasFailedInfo) = (info, false)
             return info
         } catch {
             guard error.returnValue == .generalError, let lastInfo else { throw error }
             _ = try session.randomBytes(1)
+            hasFailedInfo = true
             return lastInfo
         }
     }

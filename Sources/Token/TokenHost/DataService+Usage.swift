@@ -35,7 +35,11 @@ extension DataService {
         let isExhausted =
             isError && operation.kind != .generate && operation.kind != .other
             && custodian.meaning.isLackOfCapacity(value)
-        recentCalls.end(operation, reply, blamesHSM: isTrouble || isExhausted, at: RingClock.now())
+        let isUnknown =
+            isTrouble && custodian.meaning.table.classify(value.rawValue)?.failureClass == .ambiguous
+        recentCalls.end(
+            operation, reply, blamesHSM: isTrouble || isExhausted, isKnownValue: !isUnknown,
+            at: RingClock.now())
         // If the HSM has passed its health check, the error comes from the token host, and input may have caused it.
         if isTrouble, reply.origin == .module || value == .tokenNotPresent {
             saturation.isFailing = true

@@ -20,9 +20,8 @@ final class RecentCalls: Sendable {
         var lastError = CKR.OK
         /// Calls in progress that may rightly take minutes.
         var generations = 0
-        /// The mechanisms that the HSM has completed for this process, and the latest of them.
+        /// The mechanisms that the HSM has completed for this process.
         var completed: Set<UInt64> = []
-        var latest: UInt64?
         var creation: (failure: CreationFailure, at: Int64)?
     }
 
@@ -32,14 +31,19 @@ final class RecentCalls: Sendable {
         if kind == .generate { state.withLock { $0.generations += 1 } }
     }
 
-    /// - Parameter blamesHSM: The call has failed with an error that a faulty or busy HSM returns.
-    func end(_ operation: OperationWire.Operation, _ reply: OperationReply, blamesHSM: Bool, at now: Int64) {
+    /// - Parameters:
+    ///   - blamesHSM: The call has failed with an error that a faulty or busy HSM returns.
+    ///   - isKnownValue: The failure table has a meaning for that error.
+    func end(
+        _ operation: OperationWire.Operation, _ reply: OperationReply, blamesHSM: Bool, isKnownValue: Bool,
+        at now: Int64
+    ) {
         guard let kind: CallKind = operation.kind else { return }
         let mechanism: UInt64? = operation.mechanism?.type
         // Modules also return these for invalid calls, and the HSM has passed its health check.
         let isAmbiguous: Bool =
-            reply.origin == .tokenHost
-            && [CKR.GENERAL_ERROR, CKR.FUNCTION_FAILED].contains(reply.returnValue)
+            blamesHSM && reply.returnValue != CKR.DEVICE_ERROR
+            && reply.isUnsuitable(isKnownValue: isKnownValue)
         state.withLock { state in
             if kind == .generate { state.generations -= 1 }
             if isAmbiguous, let mechanism, !state.completed.contains(mechanism) { return }
@@ -50,9 +54,7 @@ final class RecentCalls: Sendable {
                 // Random numbers and attributes can come from the module alone.
                 (state.succeededAt, state.failures) = (now, 0)
                 if case .streamBegin = operation { return }
-                guard let mechanism, mechanism != state.latest else { return }
-                state.completed.insert(mechanism)
-                state.latest = mechanism
+                if let mechanism { state.completed.insert(mechanism) }
             }
         }
     }

@@ -7,53 +7,58 @@ import OperationWire
 
 /// Which HSMs have refused a call, and at which of its requests.
 struct RefusalHistory {
-    /// They do not accept a session key that another HSM has accepted.
-    private var lackingKeys: EndpointSet = EndpointSet()
-    private var lackingMechanism: EndpointSet = EndpointSet()
-    private var mechanismRefusal: ErrorReply?
-    /// Errors such as CKR_GENERAL_ERROR from HSMs that work, which only a second HSM can attribute to the request.
-    private var isolatedErrors: [(reply: ErrorReply, device: EndpointSet)] = []
-    /// They have refused the call itself, for whatever reason.
-    private var refusing: EndpointSet = EndpointSet()
-    /// Their modules have given an error that shows a limit of the HSM, if another HSM serves the call.
-    private(set) var limited: EndpointSet = EndpointSet()
-    /// They have returned a device error.
-    private var failing: EndpointSet = EndpointSet()
-    private var predicted: CallError?
-    /// An HSM has had an error that may be the fault of the request.
-    private var hasOtherError: Bool = false
-    private var keyRefusals: [ErrorReply] = []
-    /// The latest error of an HSM that has accepted the keys.
-    private var otherReply: ErrorReply?
+    private enum Cause {
+        /// The HSM does not accept a session key that another HSM has accepted.
+        case key
+        case mechanism
+        /// An error such as CKR_GENERAL_ERROR from an HSM that works. Only a second HSM can blame the request for it.
+        case isolated
+        /// Any other error that may be the fault of the request.
+        case request
+        /// A device error. The HSM may accept the keys and the call next time.
+        case device
+        /// The capability record has predicted the refusal.
+        case record
+    }
+
+    private struct Entry {
+        let cause: Cause
+        let error: CallError?
+        /// All routes to the HSM that has replied.
+        let device: EndpointSet
+        /// The HSM has refused the call itself, for whatever reason.
+        let isRefusal: Bool
+    }
+
+    private var entries: [Entry] = []
+
+    /// The HSMs whose modules have given an error that shows a limit of the HSM, if another HSM serves the call.
+    var limited: EndpointSet {
+        routes { entry in
+            guard let reply: ErrorReply = entry.error?.reply, reply.origin == .module else { return false }
+            return CKR.mayShowLackOfCapability(reply.returnValue)
+        }
+    }
 
     /// - Parameter device: All routes to the HSM that has replied.
     mutating func note(_ reply: ReplyClass, to kind: RequestKind, from device: EndpointSet) {
-        if case .refused = reply { refusing = refusing.union(device) }
-        if let refusal = reply.refusal, refusal.origin == .module,
-            CKR.mayShowLackOfCapability(refusal.returnValue)
-        {
-            limited = limited.union(device)
+        func add(_ cause: Cause, _ error: CallError? = nil, isRefusal: Bool = false) {
+            entries.append(Entry(cause: cause, error: error, device: device, isRefusal: isRefusal))
+        }
+        func cause(of error: CallError) -> Cause? {
+            if case .sessionKey(_, becomesTokenKey: false) = kind { return .key }
+            return error.reply?.returnValue == CKR.MECHANISM_INVALID && error.reply?.origin == .module
+                ? .mechanism : nil
         }
         switch reply {
-        case .predictedRefusal(let error): predicted = error
-        // Such an HSM may accept the keys and the call next time.
-        case .unsuitable(_, let error, _) where error.reply?.isAboutDevice == true:
-            (failing, otherReply) = (failing.union(device), error.reply)
-        case .unsuitable(_, let error, _), .refused(let error, _):
-            if case .sessionKey(_, becomesTokenKey: false) = kind {
-                lackingKeys = lackingKeys.union(device)
-                if let reply = error.reply { keyRefusals.append(reply) }
-            } else if error.reply?.returnValue == CKR.MECHANISM_INVALID, error.reply?.origin == .module {
-                (lackingMechanism, mechanismRefusal) = (lackingMechanism.union(device), error.reply)
-            } else {
-                hasOtherError = true
-                otherReply = error.reply ?? otherReply
-                if case .unsuitable(.isolatedError, _, _) = reply, let isolated = error.reply {
-                    isolatedErrors.append((isolated, device))
-                }
-            }
-        case .failed(.failure(let failure), _) where failure.failureClass == .badRequest: hasOtherError = true
-        case .vote, .passwordRejected: hasOtherError = true
+        case .predictedRefusal(let error): add(.record, error)
+        case .unsuitable(_, let error, _) where error.reply?.isAboutDevice == true: add(.device, error)
+        case .unsuitable(.isolatedError, let error, _) where error.reply != nil:
+            add(cause(of: error) ?? .isolated, error)
+        case .unsuitable(_, let error, _): add(cause(of: error) ?? .request, error)
+        case .refused(let error, _): add(cause(of: error) ?? .request, error, isRefusal: true)
+        case .failed(.failure(let failure), _) where failure.failureClass == .badRequest: add(.request)
+        case .vote, .passwordRejected: add(.request)
         default: break
         }
     }
@@ -62,22 +67,24 @@ struct RefusalHistory {
     func qualifying(_ error: CallError, after failure: CallFailure, of call: Call, in table: RouteTable)
         -> CallError
     {
+        let (lackingKeys, lackingMechanism): (EndpointSet, EndpointSet) = (routes(.key), routes(.mechanism))
         let capable: EndpointSet = call.candidates.subtracting(call.incapable).subtracting(lackingKeys)
         func unlike(_ routes: EndpointSet) -> EndpointSet {
             routes.reduce(capable) { $0.subtracting(table.routes(withMakeOf: $1)) }
         }
+        func hasOtherMake(than refusing: EndpointSet, among others: EndpointSet) -> Bool {
+            !refusing.isEmpty && !unlike(refusing).intersection(others).isEmpty
+        }
         // The refusal is reported if the other make is known to be down, because an application may need it to choose
         // another template. A timeout leaves the outcome unknown, and so does the device error of an HSM that works.
-        if case .deadlineExceeded = failure, call.mechanism != nil, error.isAboutRequest, !refusing.isEmpty,
-            !unlike(refusing).intersection(call.eligible).isEmpty
-        {
-            return CallError(failure)
-        }
-        let rejecting: EndpointSet = isolatedErrors.reduce(refusing) { $0.union($1.device) }
-        if call.mechanism != nil, error.isAboutRequest, !rejecting.isEmpty,
-            !unlike(rejecting).intersection(failing).isEmpty
-        {
-            return CallError(.deviceError)
+        if call.mechanism != nil, error.isAboutRequest {
+            let refusing: EndpointSet = routes { $0.isRefusal }
+            if case .deadlineExceeded = failure, hasOtherMake(than: refusing, among: call.eligible) {
+                return CallError(failure)
+            }
+            if hasOtherMake(than: refusing.union(routes(.isolated)), among: routes(.device)) {
+                return CallError(.deviceError)
+            }
         }
         if error.isOutage, error.failure != .busy, let (reply, routes) = rejection(in: table),
             unlike(routes).isEmpty
@@ -85,13 +92,17 @@ struct RefusalHistory {
             return CallError(.unsuitable, reply: reply)
         }
         // The application has not asked for its key to be created again, so that refusal says less about its call.
-        if let otherReply, let reply = error.reply, error.isAboutRequest, keyRefusals.contains(reply) {
+        if let reply = error.reply, error.isAboutRequest, replies(.key).contains(reply),
+            let other: ErrorReply = replies(.isolated, .request, .device).last
+        {
             var error: CallError = error
-            error.reply = otherReply
+            error.reply = other
             return error
         }
-        guard !hasOtherError else { return error }
-        if let predicted, capable.isEmpty { return predicted }
+        guard !mayBlameRequest else { return error }
+        if capable.isEmpty, let predicted = entries.last(where: { $0.cause == .record })?.error {
+            return predicted
+        }
         let mayBeServed: Bool =
             !unlike(lackingMechanism).isEmpty && !lackingKeys.union(lackingMechanism).isEmpty
         guard mayBeServed, error.isAboutRequest else { return error }
@@ -102,24 +113,27 @@ struct RefusalHistory {
         return error
     }
 
+    private var mayBlameRequest: Bool { entries.contains { $0.cause == .isolated || $0.cause == .request } }
+
     /// The error that working HSMs have for the request itself, and the routes to them.
     private func rejection(in table: RouteTable) -> (ErrorReply, EndpointSet)? {
-        if let mechanismRefusal, !hasOtherError { return (mechanismRefusal, lackingMechanism) }
-        for (reply, _) in isolatedErrors {
-            let agreeing: EndpointSet = isolatedErrors.reduce(EndpointSet()) {
-                $1.reply.returnValue == reply.returnValue ? $0.union($1.device) : $0
+        if !mayBlameRequest, let reply = replies(.mechanism).last { return (reply, routes(.mechanism)) }
+        for reply in replies(.isolated) {
+            let agreeing: EndpointSet = routes {
+                $0.cause == .isolated && $0.error?.reply?.returnValue == reply.returnValue
             }
-            if table.router.deviceCount(agreeing) > 1 { return (reply, agreeing.union(lackingMechanism)) }
+            if table.router.deviceCount(agreeing) > 1 { return (reply, agreeing.union(routes(.mechanism))) }
         }
         return nil
     }
-}
 
-extension ReplyClass {
-    fileprivate var refusal: ErrorReply? {
-        switch self {
-        case .unsuitable(_, let error, _), .refused(let error, _), .predictedRefusal(let error): error.reply
-        default: nil
-        }
+    private func routes(where isIncluded: (Entry) -> Bool) -> EndpointSet {
+        entries.reduce(EndpointSet()) { isIncluded($1) ? $0.union($1.device) : $0 }
+    }
+
+    private func routes(_ cause: Cause) -> EndpointSet { routes { $0.cause == cause } }
+
+    private func replies(_ causes: Cause...) -> [ErrorReply] {
+        entries.compactMap { causes.contains($0.cause) ? $0.error?.reply : nil }
     }
 }

@@ -11,6 +11,9 @@ package enum Limitation: Hashable, Sendable {
 }
 
 extension EndpointProfile {
+    /// The module, firmware and mechanism list with which the latest entry was measured.
+    package var revision: String? { keys?.last?.revision }
+
     package func allows(_ capability: Capability, _ variant: KeyVariant) -> Bool {
         limitation(of: capability, variant) == nil
     }

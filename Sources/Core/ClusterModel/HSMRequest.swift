@@ -133,7 +133,7 @@ package struct Qualification: Hashable, Sendable, Codable {
     /// The doubtful trial that denies an import or export which the HSM has shown with the same firmware. The HSM is
     /// then more likely faulty than restricted, so the results must not be recorded.
     package func doubtfulLoss(after earlier: EndpointProfile, revision: String?) -> Trial? {
-        guard earlier.restrictions != nil, revision != nil, earlier.keys?.last?.revision == revision else {
+        guard earlier.restrictions != nil, revision != nil, earlier.revision == revision else {
             return nil
         }
         let lost: [String] = [HSMRestriction.noImport, .noExport, .noPrivateExport]

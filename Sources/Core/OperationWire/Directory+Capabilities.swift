@@ -9,9 +9,7 @@ extension Directory.Endpoint {
     package mutating func setCapabilities(
         _ profile: EndpointProfile, rank: UInt64? = nil, sharesWraps: Bool = true
     ) {
-        let (entries, restrictions): ([KeyCapabilities], [String]) = (
-            profile.keys ?? [], profile.restrictions ?? []
-        )
+        let entries: [KeyCapabilities] = profile.keys ?? []
         self.rank = rank ?? .max
         importsKeys =
             sharesWraps && profile.allows(.import, .defaultMasterKey)
@@ -20,12 +18,12 @@ extension Directory.Endpoint {
             }
         revealsKeys =
             profile.restrictions != nil && profile.level == .derives && !profile.has(.noReadableKeys)
-        make = entries.last?.revision.map { FNV1a.hash(($0 + restrictions.joined()).utf8) } ?? 0
         parity = entries.entry(for: .defaultMasterKey)?.parity
         capabilities = []
         for entry in entries {
             for case let use? in entry.refusals.map({ $0.capability.use }) { add(use, entry.variant) }
         }
+        setMake(profile)
     }
 
     /// Zero means the defaults, which a directory of an earlier version implies.
@@ -38,6 +36,18 @@ extension Directory.Endpoint {
         if capabilities.last?.variant != variant { capabilities.append(KeyCapabilities(variant)) }
         capabilities[capabilities.count - 1].refusals.append(KeyCapabilities.Refusal(.use(use), reason: ""))
     }
+
+    /// HSMs whose trials disagree have different policies, so the refused uses are part of the make.
+    fileprivate mutating func setMake(_ profile: EndpointProfile) {
+        make = profile.revision.map { FNV1a.hash(($0 + (profile.restrictions ?? []).joined()).utf8) } ?? 0
+        for entry in capabilities {
+            for case let use? in entry.refusals.map({ $0.capability.use }) {
+                let refusal: String =
+                    "\(entry.variant.name) \(use.mechanism) \(use.function) \(use.hash ?? 0)"
+                make &+= FNV1a.hash(refusal.utf8)
+            }
+        }
+    }
 }
 
 extension [Directory.Endpoint] {
@@ -47,33 +57,23 @@ extension [Directory.Endpoint] {
     package mutating func presumeCapabilities(from records: [(profile: EndpointProfile, revision: String?)]) {
         let measured: [Directory.Endpoint] = self
         for (position, (profile, present)) in records.enumerated() {
-            guard let revision: String = profile.keys?.last?.revision ?? present else { continue }
+            guard let revision: String = profile.revision ?? present else { continue }
             // Providers remember what a make has refused, so an HSM with unknown restrictions may not serve as one.
             let isAwaited: Bool = profile.restrictions == nil && measured[position].service == .out
-            let alike: [Directory.Endpoint] = zip(measured, records).compactMap { other, record in
-                record.profile.keys?.last?.revision == revision
-                    && (isAwaited || profile.restrictions == record.profile.restrictions) ? other : nil
+            let alike: [Int] = records.indices.filter {
+                records[$0].profile.revision == revision
+                    && (isAwaited || profile.restrictions == records[$0].profile.restrictions)
             }
-            guard let make: UInt64 = alike.first?.make, alike.allSatisfy({ $0.make == make }) else {
-                continue
-            }
-            self[position].make = make
-            for entry in alike.flatMap({ $0.capabilities })
+            guard let model: EndpointProfile = alike.first.map({ records[$0].profile }),
+                alike.allSatisfy({ records[$0].profile.restrictions ?? [] == model.restrictions ?? [] })
+            else { continue }
+            for entry in alike.flatMap({ measured[$0].capabilities })
             where profile.keys?.entry(for: entry.variant) == nil
                 && self[position].capabilities.entry(for: entry.variant) == nil
             {
                 self[position].capabilities.append(entry)
             }
-        }
-        // HSMs whose trials disagree have different policies, so nothing else may be presumed of them.
-        for position in indices {
-            for entry in self[position].capabilities {
-                for case let use? in entry.refusals.map({ $0.capability.use }) {
-                    let refusal: String =
-                        "\(entry.variant.name) \(use.mechanism) \(use.function) \(use.hash ?? 0)"
-                    self[position].make &+= FNV1a.hash(refusal.utf8)
-                }
-            }
+            self[position].setMake(model)
         }
     }
 

@@ -241,7 +241,8 @@ extension ObjectOutcome {
             case .keyNotExtractable: CKR.KEY_UNEXTRACTABLE
             case .mechanismMissing where failure.detail.contains(KeyWrap.lengthReason):
                 CKR.ATTRIBUTE_VALUE_INVALID
-            // The provider asks another HSM after either of these.
+            // The provider asks another HSM after either of these. The function tells a failed proof from a missing
+            // key wrap, because released nodes and token hosts could not decode a further kind of failure.
             case .mechanismMissing where failure.function == "C_SignInit": CKR.MECHANISM_INVALID
             case .mechanismMissing: CKR.KEY_UNEXTRACTABLE
             case .returnValue: failure.returnValue ?? CKR.DEVICE_ERROR

@@ -55,7 +55,7 @@ extension KeyCustody {
             let revision = known.reachableToken(at: name)?.revision
             let isRetestDue =
                 state.retestAt.map { moment.now >= $0 } == true
-                || revision != nil && revision != state.revision ?? profile.keys?.last?.revision ?? revision
+                || revision != nil && revision != state.revision ?? profile.revision ?? revision
                 || profile.restrictions?.isEmpty == false
                     && moment.now - (state.repeatedAt ?? since) >= Self.refusalLifetime
             guard profile.restrictions == nil || hasChanged && mayRepeat || isRetestDue,

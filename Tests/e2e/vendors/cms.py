@@ -2,6 +2,7 @@
 
 import os
 
+from e2e.support.commands import eventually
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, P256, Session, check_value
 
@@ -40,6 +41,17 @@ def connect(cluster):
 
 def direct(cluster, name):
     return cluster.direct(name, Application)
+
+
+def destroy_transport_key(cluster, name):
+    with direct(cluster, name) as token:
+        for handle in token.module.find(token.handle, KEY_TYPE="CKK_RSA"):
+            token("C_DestroyObject", handle)
+
+
+def await_storage_key(cluster, names):
+    """Waits until these HSMs have the storage key, which must be the cluster's only key."""
+    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [sorted(names)])
 
 
 def attempt(cluster, *arguments):

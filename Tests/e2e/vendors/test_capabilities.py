@@ -11,7 +11,7 @@ from e2e.makes.variants import RSA1024, RSA2048
 from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
-from e2e.vendors.cms import attempt, ceremony, connect, direct
+from e2e.vendors.cms import attempt, ceremony, connect, destroy_transport_key, direct
 from e2e.vendors.test_defaults import add
 from e2e.vendors.test_hsm_differences import await_replicas
 from e2e.vendors.test_policies import THREE, TWO, hsms, without_last_endpoint
@@ -161,9 +161,7 @@ def test_impossible_keys_are_refused_and_predicted(cluster):
 @hsms(TWO)
 def test_status_knows_that_the_transport_keys_are_lost(cluster):
     for name in TWO:
-        with direct(cluster, name) as token:
-            for handle in token.module.find(token.handle, KEY_TYPE="CKK_RSA"):
-                token("C_DestroyObject", handle)
+        destroy_transport_key(cluster, name)
     status, output = attempt(cluster, "master-keys", "generate", "--type", "aes256", "--yes")
     assert status != 0 and "transport key" in output
     attempt(cluster, "endpoints", "check")

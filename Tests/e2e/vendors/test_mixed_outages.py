@@ -9,10 +9,10 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.makes.calls import compute
 from e2e.makes.scenario import ROTATION_SECONDS
-from e2e.support.commands import eventually, wait_for
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
-from e2e.vendors.cms import connect, direct
+from e2e.vendors.cms import await_storage_key, connect, destroy_transport_key
 from e2e.vendors.test_capabilities import check_macs_of_generated_keys, only_first_endpoint
 from e2e.vendors.test_policies import THREE, TWO, hsms
 
@@ -41,7 +41,7 @@ def test_readable_session_key_is_not_called_sensitive_during_an_outage(cluster):
     cms, template = connect(cluster), AES | {"VALUE_LEN": 16, "ENCRYPT": True, "EXTRACTABLE": True}
     # The first key makes the cluster create the storage key, which the fault would keep from hsm-b.
     cms("C_GenerateKey", KEY_GENERATION, template, Words())
-    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
+    await_storage_key(cluster, TWO)
     cluster.order("hsm-b", "C_GenerateKey 0x32")
     key = cms("C_GenerateKey", KEY_GENERATION, template, Words())
     cluster.order("hsm-b")
@@ -158,7 +158,7 @@ def test_public_key_from_an_hsm_with_only_private_objects_is_copied_elsewhere(cl
 
     # The first pair makes the cluster create the storage key.
     pair()
-    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
+    await_storage_key(cluster, TWO)
     cluster.order("hsm-b", "C_GenerateKeyPair 0x32")
     public, private = pair()
     cluster.order("hsm-b")
@@ -291,10 +291,8 @@ def test_session_keys_are_not_generated_on_an_hsm_that_has_lost_its_transport_ke
     cms = connect(cluster)
     # The first key makes the cluster create the storage key.
     cms.aes(TOKEN=False)
-    eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [list(TWO)])
-    with direct(cluster, "hsm-a") as token:
-        for handle in token.module.find(token.handle, KEY_TYPE="CKK_RSA"):
-            token("C_DestroyObject", handle)
+    await_storage_key(cluster, TWO)
+    destroy_transport_key(cluster, "hsm-a")
     keys = []
     for _ in range(10):
         keys.append(cms.aes(TOKEN=False, ENCRYPT=True))

@@ -62,3 +62,16 @@ def test_general_error_counts_against_an_hsm_only_for_a_mechanism_that_has_worke
         for name in "hsm-a", "hsm-b":
             cluster.order(name, "C_Sign 0x5")
         wait_for("a failing HSM", lambda: "failing" in states("AES_CMAC"))
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": ""})
+def test_unknown_vendor_error_does_not_count_for_a_mechanism_that_has_never_worked(cluster):
+    with cluster.application() as session:
+        key = session.aes("mac", SIGN=True, ENCRYPT=True)
+        for name in "hsm-a", "hsm-b":
+            cluster.order(name, "C_Sign 0x80001234")
+        for _ in range(25):
+            assert outcome(session.use, "Sign", "AES_CMAC", key) != "OK"
+            time.sleep(0.2)
+            assert {endpoint["state"] for endpoint in cluster.status()["endpoints"]} == {"in service"}

@@ -2,12 +2,14 @@ import ClusterModel
 import KeyCatalog
 
 // The leader has an HSM's restrictions tested when the HSM is enrolled, when its module or firmware changes, after it
-// has refused an operation, while the results are doubtful, and daily if it has any. A new endpoint receives no key
-// before the first test, because the trials also detect a shared store.
+// has refused an operation, while the results are doubtful or worse than before, and daily if it has any. A new
+// endpoint receives no key before the first test, because the trials also detect a shared store.
 
 extension KeyCustody {
     /// Refusals cause at most one run of the trials in this time.
     private static let requalificationPeriod = Duration.seconds(600)
+    /// When a lost ability is first tried again.
+    private static let lossRetestPause = Duration.seconds(2)
     /// After this many failures, the trials run without token objects.
     private static let storageAttempts = 2
 
@@ -57,7 +59,8 @@ extension KeyCustody {
                 state.retestAt.map { moment.now >= $0 } == true
                 || revision != nil && revision != state.revision ?? profile.revision ?? revision
                 || profile.restrictions?.isEmpty == false
-                    && moment.now - (state.repeatedAt ?? since) >= Self.refusalLifetime
+                    && moment.now - (state.repeatedAt ?? since)
+                        >= (state.isQuestioned ? Self.requalificationPeriod : Self.refusalLifetime)
             guard profile.restrictions == nil || hasChanged && mayRepeat || isRetestDue,
                 state.retryAt.map({ moment.now >= $0 }) != false,
                 upkeep.insert("qualify \(name)").inserted
@@ -90,13 +93,14 @@ extension KeyCustody {
                 || state.failures >= Self.storageAttempts || hasStoppedEncrypting
             state.retestAt = isDoubtful ? moment.now + Qualification.pause(afterDoubts: state.doubts) : nil
             state.doubts = isDoubtful ? state.doubts + 1 : 0
-            (state.failures, state.sawRefusal) = (0, false)
+            (state.failures, state.sawRefusal, state.isQuestioned) = (0, false, false)
             state.revision = known.reachableToken(at: name)?.revision
             let pinned =
                 supportsCapabilities && state.revision != nil ? catalog.endpoints[name]?.transportKey : nil
             let earlier: EndpointProfile = catalog.profile(of: name)
             if qualification.doubtfulLoss(after: earlier, revision: state.revision) == nil {
                 let results: TrialResults = TrialResults(qualification, after: earlier, pinned: pinned)
+                retestLoss(in: results.profile, after: earlier, &state)
                 propose(.hsm(.recordTrials(name, results)), for: .upkeep("qualify \(name)"))
             } else {
                 upkeep.remove("qualify \(name)")
@@ -113,6 +117,19 @@ extension KeyCustody {
         }
         state.retryAt = moment.now + settings.pause(after: state.failures + 1, isPersistent: true)
         endpoints[name, default: EndpointCare()].qualification = state
+    }
+
+    /// Even a definite refusal may last only seconds, for example while an officer edits the policy. The pause equals
+    /// the age of the loss, so that an ability returns to the record within twice the time for which it was gone.
+    private func retestLoss(
+        in profile: EndpointProfile, after earlier: EndpointProfile, _ state: inout QualificationState
+    ) {
+        let loss = state.loss ?? (at: moment.now, before: earlier)
+        guard loss.before.restrictions != nil, profile.hasLess(than: loss.before),
+            moment.now - loss.at < Self.refusalLifetime
+        else { return state.loss = nil }
+        let due = moment.now + max(Self.lossRetestPause, moment.now - loss.at)
+        (state.loss, state.retestAt) = (loss, min(due, state.retestAt ?? due))
     }
 
     /// The HSM's policy may have changed since the last trials.
@@ -142,6 +159,7 @@ extension KeyCustody {
                 to: shape, minimum: minimum, among: isSettled ? usable : names)
         else { return nil }
         for name in names {
+            endpoints[name]?.qualification.isQuestioned = true
             let needed: [Capability] =
                 [.generate, .import, .export] + (shape.proofUse.map { [.use($0)] } ?? [])
             let limitations = needed.map {
@@ -160,6 +178,10 @@ extension KeyCustody {
 /// When the trials of one endpoint run.
 struct QualificationState: Sendable {
     var sawRefusal = false
+    /// The records have ruled out a requested key since the latest run.
+    var isQuestioned = false
+    /// Since when the results have been worse than this earlier profile.
+    var loss: (at: Instant, before: EndpointProfile)?
     /// This leader's latest run began when all nodes knew the newest key types, and has not failed.
     var coversNewKeyTypes = false
     var repeatedAt: Instant?
@@ -170,4 +192,12 @@ struct QualificationState: Sendable {
     /// How many runs in a row had doubtful results, and when the next one is due.
     var doubts = 0
     var retestAt: Instant?
+}
+
+extension EndpointProfile {
+    fileprivate func hasLess(than earlier: EndpointProfile) -> Bool {
+        HSMRestriction.allCases.contains { has($0) && !earlier.has($0) }
+            || Level.allCases.drop { $0 != earlier.level }.dropFirst().contains(level)
+            || earlier.keyTypes.contains { !keyTypes.contains($0) }
+    }
 }

@@ -273,6 +273,20 @@ private struct Leader {
         #expect(leader.tokens.values.allSatisfy { $0.count == 1 })
     }
 
+    @Test func aRestrictionThatRulesOutARequestedKeyIsTriedAgain() throws {
+        var leader = try Leader(hasLargeTokens: true)
+        var found = Qualification(profile: .full, usedTokenObjects: true)
+        found.profile.restrictions = [HSMRestriction.noImport.rawValue]
+        for name in Leader.names {
+            try leader.commit(.hsm(.recordTrials(name, TrialResults(found, after: .full))))
+        }
+        try leader.run(.seconds(601))
+        #expect(Leader.names.allSatisfy { leader.known.catalog.profile(of: $0).has(.noImport) })
+        #expect(key(try leader.generate(1)) == nil)
+        try leader.run(.seconds(1))
+        #expect(key(try leader.generate(2))?.state == .usable)
+    }
+
     @Test func aSourceWhoseWrappedKeyIsRejectedIsTested() throws {
         var leader = try Leader(hasLargeTokens: true)
         leader.wrapsWrongly = true

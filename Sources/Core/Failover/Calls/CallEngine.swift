@@ -259,7 +259,7 @@ package struct CallEngine {
         guard conclusion == nil else { return }
         timeout = nil
         if kind.isChange { changes.note(reply, on: route) }
-        refusals.note(reply, to: kind, from: table.router.device(at: route))
+        refusals.note(reply, to: kind, on: route, of: table.router.device(at: route))
         switch reply {
         case .success: succeeded(.prepared, on: route, at: now)
         case .inProgress:
@@ -294,6 +294,11 @@ package struct CallEngine {
             errors.latest = error ?? errors.latest
             if outcome.mayHaveLostObjects { staleKeys.insert(route) }
             routing.ended(on: route, outcome, at: now)
+        }
+        if conclusion == nil, !comparesResults, routing.vote.answers.isEmpty,
+            refusals.isFinal(despite: routing.remaining, in: table)
+        {
+            conclusion = .fail(error(for: .unsuitable))
         }
     }
 

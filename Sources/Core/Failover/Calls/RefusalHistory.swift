@@ -31,6 +31,10 @@ struct RefusalHistory {
     }
 
     private var entries: [Entry] = []
+    /// The HSMs that have refused the operation for a reason that does not depend on their replica of the key.
+    private var prohibiting: EndpointSet = EndpointSet()
+    /// The routes that have lost a request or their HSM.
+    private var broken: EndpointSet = EndpointSet()
 
     /// The HSMs whose modules have given an error that shows a limit of the HSM, if another HSM serves the call.
     var limited: EndpointSet {
@@ -41,7 +45,7 @@ struct RefusalHistory {
     }
 
     /// - Parameter device: All routes to the HSM that has replied.
-    mutating func note(_ reply: ReplyClass, to kind: RequestKind, from device: EndpointSet) {
+    mutating func note(_ reply: ReplyClass, to kind: RequestKind, on route: Int, of device: EndpointSet) {
         func add(_ cause: Cause, _ error: CallError? = nil, isRefusal: Bool = false) {
             entries.append(Entry(cause: cause, error: error, device: device, isRefusal: isRefusal))
         }
@@ -56,11 +60,28 @@ struct RefusalHistory {
         case .unsuitable(.isolatedError, let error, _) where error.reply != nil:
             add(cause(of: error) ?? .isolated, error)
         case .unsuitable(_, let error, _): add(cause(of: error) ?? .request, error)
-        case .refused(let error, _): add(cause(of: error) ?? .request, error, isRefusal: true)
+        case .refused(let error, let precedence):
+            add(cause(of: error) ?? .request, error, isRefusal: true)
+            if precedence == .policy, kind == .operation || kind == .deferrable || kind == .streamBegin {
+                prohibiting = prohibiting.union(device)
+            }
+        case .failed(let outcome, _) where outcome.mayHaveLostObjects || outcome == .notDelivered:
+            broken.insert(route)
         case .failed(.failure(let failure), _) where failure.failureClass == .badRequest: add(.request)
         case .vote, .passwordRejected: add(.request)
         default: break
         }
+    }
+
+    /// Whether waiting for the remaining routes would only delay the refusal, because their HSMs have failed this call
+    /// and are of a make that has already answered. An HSM that is merely slow, busy or not yet connected is awaited.
+    func isFinal(despite remaining: EndpointSet, in table: RouteTable) -> Bool {
+        guard !remaining.isEmpty, !broken.isEmpty else { return false }
+        let answered: EndpointSet = prohibiting.union(rejection(in: table)?.1 ?? EndpointSet())
+        return table.router.healthy(among: remaining).isEmpty
+            && table.router.ready(among: remaining).subtracting(broken).isEmpty
+            && broken.reduce(remaining) { $0.subtracting(table.router.device(at: $1)) }.isEmpty
+            && answered.reduce(remaining) { $0.subtracting(table.routes(withMakeOf: $1)) }.isEmpty
     }
 
     /// The error to report in place of the one that the replies suggest.

@@ -227,14 +227,15 @@ struct ReplyClassifier {
         {
             return .vote(ResultVote.Ballot(rejection: reply), error)
         }
-        // The policies of HSMs of one make can differ, but not their limits on input.
-        let dependsOnHSM: Bool =
-            CKR.mayShowLackOfCapability(value)
-            || hasOtherMake && (value == CKR.DATA_LEN_RANGE || value == CKR.DATA_INVALID)
-        if dependsOnHSM, !check.rule.compares, !kind.isStreamStep, !CKR.mayBlameInput(value, like: usual) {
+        let mayBeLimit: Bool = value == CKR.DATA_LEN_RANGE || value == CKR.DATA_INVALID
+        if CKR.mayShowLackOfCapability(value) || mayBeLimit, !check.rule.compares, !kind.isStreamStep,
+            !CKR.mayBlameInput(value, like: usual)
+        {
             return .refused(error, .policy)
         }
         if check.rule != .first || CKR.mayBlameInput(value, like: usual) {
+            // In a comparison, an HSM that accepts what another of its make calls malformed may be faulty.
+            let dependsOnHSM: Bool = CKR.mayShowLackOfCapability(value) || hasOtherMake && mayBeLimit
             let isMalformed: Bool = CKR.concernsInput(value) && !(dependsOnHSM && usual == nil)
             return .vote(isMalformed ? .malformedInput : .abstention, error)
         }

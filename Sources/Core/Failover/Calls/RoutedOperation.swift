@@ -56,6 +56,8 @@ package struct RoutedOperation {
     package var deadline: Instant { call.deadline }
 
     var inFlight: EndpointSet { call.inFlight }
+    /// The routes from which the call still hopes for an answer.
+    var remaining: EndpointSet { router.board.able(call).union(call.inFlight) }
 
     var crashes: CrashCount {
         get { call.crashes }

@@ -157,13 +157,16 @@ extension ProviderTests {
             }
         }
 
-        @Test func errorsOfTheRequestAreNotTriedElsewhere() throws {
+        @Test(arguments: [(CKR_KEY_NOT_NEEDED, 1), (CKR_DATA_LEN_RANGE, 3)])
+        func errorsOfTheRequestAreTriedElsewhereOnlyIfALimitMayBeTheCause(_ value: CK_RV, _ requests: Int)
+            throws
+        {
             let application = try Application()
-            for host in application.network.hosts { host.behave(.answers(CKR_DATA_LEN_RANGE)) }
+            for host in application.network.hosts { host.behave(.answers(value)) }
             let before = application.network.hosts.reduce(0) { $0 + $1.state.withLock { $0.requests } }
             #expect(throws: Application.Failed.self) { try application.mac([1]) }
             let after = application.network.hosts.reduce(0) { $0 + $1.state.withLock { $0.requests } }
-            #expect(after == before + 1)
+            #expect(after == before + requests)
         }
 
         @Test func whenNobodyAnswersTheCallEndsWithAnHonestCode() throws {

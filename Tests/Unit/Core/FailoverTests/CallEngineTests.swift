@@ -170,6 +170,20 @@ struct CallEngineTests {
         }
     }
 
+    @Test(arguments: 0..<3) func aRefusalDoesNotWaitForABrokenHSMOfTheSameMake(_ broken: Int) throws {
+        func attempts(onMake make: String) throws -> Int {
+            let records = (0..<3).map { Self.record(make: $0 == broken ? make : "usual") }
+            let (outcome, asked) = try run(.freely, records: records) {
+                Self.error($0 == broken ? CKR.DEVICE_REMOVED : CKR.KEY_SIZE_RANGE)
+            }
+            let error = #expect(throws: CallError.self) { try outcome.get() }
+            if make == "usual" { #expect(error?.reply?.returnValue == CKR.KEY_SIZE_RANGE) }
+            return asked.count { $0 == broken }
+        }
+        #expect(try (1...3).contains(attempts(onMake: "usual")))
+        #expect(try attempts(onMake: "other") > 3)
+    }
+
     @Test func anUntriedHSMIsPresumedToBehaveLikeItsMake() {
         func profile(_ entries: [KeyCapabilities]?, restrictions: [String]? = []) -> EndpointProfile {
             var profile = EndpointProfile.full
@@ -211,13 +225,15 @@ struct CallEngineTests {
         #expect(error?.reply?.returnValue == 0x8000_7777)
     }
 
-    @Test func aLengthIsTriedOnlyOnAnotherMake() throws {
-        let alike = try run(.freely, records: Array(repeating: Self.record(), count: 3)) { _ in
+    @Test(arguments: ["usual", "other"]) func aLengthIsTriedOnEveryHSM(_ make: String) throws {
+        let refused = try run(.freely, records: Array(repeating: Self.record(), count: 3)) { _ in
             Self.error(CKR.DATA_LEN_RANGE)
         }
-        #expect(alike.asked.count == 1)
+        #expect(refused.asked.sorted() == [0, 1, 2])
+        let error = #expect(throws: CallError.self) { try refused.outcome.get() }
+        #expect(error?.reply?.returnValue == CKR.DATA_LEN_RANGE)
         for other in 0..<3 {
-            let records = (0..<3).map { Self.record(make: $0 == other ? "other" : "usual") }
+            let records = (0..<3).map { Self.record(make: $0 == other ? make : "usual") }
             let (outcome, _) = try run(.freely, records: records) {
                 $0 == other ? Self.success : Self.error(CKR.DATA_LEN_RANGE)
             }

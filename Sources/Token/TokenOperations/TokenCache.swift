@@ -1,6 +1,7 @@
 // What the sessions of one token host have learned about their token. Sharing it saves calls to a distant HSM.
 
 import ClusterModel
+import PKCS11
 import Synchronization
 
 /// Valid for as long as the token stays open, unless a member says otherwise.
@@ -10,6 +11,8 @@ package final class TokenCache: Sendable {
         var count = 0
     }
 
+    /// The token's description, for a new session on which C_GetTokenInfo fails. Every other new session replaces it.
+    let tokenInfo = Mutex<TokenInfo?>(nil)
     /// Whether the token derives by encrypting data, per cipher. Cleared by `expireTrials`.
     let derivations = Mutex<[ApplicationKey.Kind: Bool]>([:])
     /// Whether the token wraps correctly with RSA-OAEP and SHA-256. Cleared by `expireTrials`.

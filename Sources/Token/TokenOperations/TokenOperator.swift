@@ -45,7 +45,11 @@ package final class TokenOperator {
         do {
             self.token = token
             // Whether the token can be used is for C_OpenSession to say; see `info()`.
-            lastInfo = try? token.info()
+            let info = try? token.info()
+            lastInfo = cache.tokenInfo.withLock { known in
+                known = info ?? known
+                return known
+            }
             session = try token.openSession(readWrite: true)
         } catch {
             throw EndpointFailure(error, during: "open a session")

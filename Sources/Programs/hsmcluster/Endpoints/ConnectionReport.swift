@@ -66,8 +66,11 @@ struct ConnectionReport: Encodable {
     }
 
     var text: String {
-        let title =
-            isConnected ? "server connection successfully established" : "not every node has a connection"
+        let isLoggedIn = nodes.allSatisfy {
+            $0.steps?.contains { $0.name == "login" && $0.outcome == .passed } == true
+        }
+        let failure = isLoggedIn ? "connected, but a later step FAILED" : "not every node has a connection"
+        let title = isConnected ? "server connection successfully established" : failure
         let lines = nodes.flatMap { $0.text.split(separator: "\n") }.map { "  \($0)" }
         let summary = [title, knownAnswerFailure, keys].compactMap { $0 }.joined(separator: "; ")
         return (["\(endpoint): \(summary)"] + lines).joined(separator: "\n").printableLines

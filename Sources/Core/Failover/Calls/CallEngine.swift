@@ -298,7 +298,8 @@ package struct CallEngine {
         if conclusion == nil, !comparesResults, routing.vote.answers.isEmpty,
             refusals.isFinal(despite: routing.remaining, in: table)
         {
-            conclusion = .fail(error(for: .unsuitable))
+            conclusion = .fail(
+                error(for: .allFailed(last: Classification(returnValue: nil, failureClass: .gone))))
         }
     }
 

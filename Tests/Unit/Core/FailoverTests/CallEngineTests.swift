@@ -184,6 +184,18 @@ struct CallEngineTests {
         #expect(try attempts(onMake: "other") > 3)
     }
 
+    @Test(arguments: 0..<3, [1, 2]) func twoFailingHSMsDoNotHideTheRefusalOfTheirMake(
+        _ working: Int, _ step: Int
+    ) throws {
+        let isolated = OperationReply(number: 1, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)
+        let (outcome, _) = try run(.freely, records: Array(repeating: Self.record(), count: 3)) {
+            $0 == working
+                ? Self.error(CKR.MECHANISM_INVALID) : $0 == (working + step) % 3 ? .reply(isolated) : .lost
+        }
+        let error = #expect(throws: CallError.self) { try outcome.get() }
+        #expect(error?.reply?.returnValue == CKR.MECHANISM_INVALID)
+    }
+
     @Test func anUntriedHSMIsPresumedToBehaveLikeItsMake() {
         func profile(_ entries: [KeyCapabilities]?, restrictions: [String]? = []) -> EndpointProfile {
             var profile = EndpointProfile.full

@@ -2,6 +2,7 @@
 
 import hashlib
 import hmac
+import json
 import time
 
 import pytest
@@ -69,3 +70,34 @@ def test_failed_trial_is_not_called_a_missing_connection(cluster):
     connect(cluster)
     cluster.order("hsm-a", "C_GenerateKey 0x30")
     assert "hsm-a: connected, but a later step FAILED" in cluster.cli("endpoints", "check", ok=None).stdout
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_occasional_refusal_of_a_use_is_not_recorded(cluster):
+    connect(cluster)
+    cluster.order("hsm-b", "C_SignInit 0x68 every=2")
+    report = cluster.folder / "report.json"
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=generic512", "--report", report)
+    (entry,) = json.loads(report.read_text())[0]["keyTypes"]
+    assert entry["generate"] and [use for use in entry["refusedUses"] if use["function"] == "sign"] == []
+
+
+@pytest.mark.long
+@hsms(TWO)
+def test_hsm_confirms_results_again_after_a_brief_refusal(cluster):
+    def is_asked():
+        before = cluster.calls("hsm-b").count("C_SignInit")
+        for _ in range(5):
+            cms.sign(master, "AES_CMAC")
+        return cluster.calls("hsm-b").count("C_SignInit") - before >= 5
+
+    cms = connect(cluster)
+    master = cms.generate("CMS MK 01", SIGN=True, ENCRYPT=True, DERIVE=True)
+    wait_for("the comparison", is_asked)
+    cluster.order("hsm-b", "C_SignInit 0x68")
+    end = time.monotonic() + 5
+    while time.monotonic() < end:
+        outcome(cms.sign, master, "AES_CMAC")
+    cluster.order("hsm-b")
+    wait_for("the comparison", lambda: is_asked() and is_asked())

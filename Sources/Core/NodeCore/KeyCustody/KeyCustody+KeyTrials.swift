@@ -142,7 +142,14 @@ extension KeyCustody {
         case .success(.hsm(.triedKey(let entry, _))) where catalog.endpoints[name]?.fault == nil:
             // Nodes can have different versions of the module.
             if entry.isDoubtful != true, entry.revision == trialRevision(of: name) { history.doubts = 0 }
-            if entry != catalog.profile(of: name).keys?.entry(for: variant) {
+            let earlier: KeyCapabilities? = catalog.profile(of: name).keys?.entry(for: variant)
+            // A refused use exempts the HSM from confirming results, so a new one is soon tried once more.
+            if variant.kind?.isPair == false,
+                entry.refusedUses.contains(where: { earlier?.refusedUses.contains($0) != true })
+            {
+                history.isQuestioned = true
+            }
+            if entry != earlier {
                 proposeUpkeep("capabilities \(name)", .hsm(.recordCapabilities(name, [entry])))
             }
         case .success: break
@@ -229,5 +236,6 @@ extension KeyCustody {
 }
 
 extension KeyCapabilities {
+    fileprivate var refusedUses: [MechanismUse] { refusals.compactMap { $0.capability.use } }
     fileprivate var replicationRefusals: [Refusal] { refusals.filter { $0.capability.use == nil } }
 }

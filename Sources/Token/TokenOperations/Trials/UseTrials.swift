@@ -195,7 +195,7 @@ final class UseTrials {
             row.type, UInt64(function.rawValue), hash: hash.flatMap { MechanismTable.digest($0.function) })
         try trial.step(use.reportName) {
             do {
-                try body()
+                try Self.repeatingRefusals(body)
             } catch let error as PKCS11Error
                 where !hasValidInput && ![.verifyInit, .decryptInit].contains(error.function)
                 && !EndpointFailure(error, during: "").isPolicyRefusal
@@ -206,6 +206,20 @@ final class UseTrials {
             }
         }
         trial.refuse(.use(use), because: trial.rejection)
+    }
+
+    /// A recorded refusal exempts the HSM from confirming results, so an occasional one must not count.
+    private static func repeatingRefusals(_ body: () throws -> Void) throws {
+        for _ in 0..<2 {
+            do {
+                return try body()
+            } catch let error as PKCS11Error
+                where ErrorEvidence(EndpointFailure(error, during: "")) == .rejection
+            {
+                continue
+            }
+        }
+        try body()
     }
 
     /// One key with all uses saves calls, but some HSMs allow a key only one purpose.

@@ -34,7 +34,7 @@ extension Session {
             try destroy(object)
         } catch {
             // NetHSM destroys a public key together with its private key. Anything else is now a leftover.
-            guard error.isInvalidHandle, object.record?.alias != nil else { throw error }
+            guard error.isInvalidHandle, object.record?.mayBeStored == true else { throw error }
         }
     }
 
@@ -51,7 +51,7 @@ extension Session {
             }
         } catch {
             // A stored session object stays absent, so that it is destroyed as a leftover.
-            if !error.isInvalidHandle, object.record?.alias == nil { object.record?.markPresent() }
+            if !error.isInvalidHandle, object.record?.mayBeStored == false { object.record?.markPresent() }
             throw error
         }
         registry.temporaries.noteDestroyed(object)

@@ -20,6 +20,8 @@ package final class HandleRegistry: Sendable {
         var login = LoginPeriod()
         /// Nil if any handle may have changed.
         var changed: Set<UInt>? = []
+        /// Whether the token accepts a `SessionTag` in such a template. Valid until the module is unloaded.
+        var acceptsTag: [Creation.Kind: Bool] = [:]
 
         mutating func enter(_ handle: CK_OBJECT_HANDLE, _ entry: Entry) {
             objects.updateValue(entry, forKey: handle)?.record.markReassigned()
@@ -85,6 +87,12 @@ package final class HandleRegistry: Sendable {
             state.login.end()
             (state.login, state.objects, state.changed) = (LoginPeriod(), [:], nil)
         }
+    }
+
+    func acceptsTag(_ kind: Creation.Kind) -> Bool? { state.withLock { $0.acceptsTag[kind] } }
+
+    func noteTag(of kind: Creation.Kind, isAccepted: Bool) {
+        state.withLock { $0.acceptsTag[kind] = isAccepted || $0.acceptsTag[kind] == true }
     }
 
     /// Enters an object that this process has created.

@@ -56,7 +56,7 @@ extension Session {
     func readVerified(_ object: ObjectHandle, _ wanted: [SizedAttribute]) throws(PKCS11Error) -> Template {
         guard object.record != nil else { return try readValues(object, wanted) }
         try requireValid(object)
-        let identity = object.identity.sized
+        let identity = object.verifiedAttributes
         var values: Template
         do {
             // The identity comes first, because some modules stop at an attribute that they do not reveal.
@@ -86,7 +86,7 @@ extension Session {
         guard let record = object.record else { return }
         let values: Template
         do {
-            values = try readValues(object, object.identity.sized)
+            values = try readValues(object, object.verifiedAttributes)
         } catch {
             if error.isInvalidHandle {
                 if detectHiding(of: object) { throw Self.stale }
@@ -107,14 +107,14 @@ extension Session {
         throws(PKCS11Error)
     {
         guard let record = object.record else { return }
-        guard values.includes(object.identity) else {
+        guard values.includes(object.identity), record.alias?.tag?.isContradicted(by: values) != true else {
             record.markReassigned()
             registry.noteChange(of: object)
             throw Self.stale
         }
-        // All session objects have the same identity, so whatever responds for a destroyed one is another.
+        // Whatever responds for a destroyed session object is another one, even if neither has a tag.
         try requireValid(object, mayBeDestroyed: mayBeDestroyed && record.owner == nil)
-        if let owner = record.owner, owner !== state, record.alias == nil,
+        if let owner = record.owner, owner !== state, !record.mayBeStored,
             registry.visibility.load(ordering: .relaxed) == .unknown
         {
             registry.visibility.store(.shared, ordering: .relaxed)
@@ -130,6 +130,10 @@ extension PKCS11Error {
     }
 }
 
-extension Template {
-    fileprivate var sized: [SizedAttribute] { attributes.map { ($0.type, $0.bytes.count) } }
+extension ObjectHandle {
+    fileprivate var verifiedAttributes: [SizedAttribute] {
+        let sized: [SizedAttribute] = identity.attributes.map { ($0.type, $0.bytes.count) }
+        guard record?.alias?.tag != nil, identity[.label] == nil else { return sized }
+        return sized + [SessionTag.attribute]
+    }
 }

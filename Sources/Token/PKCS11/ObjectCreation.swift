@@ -18,6 +18,8 @@ struct Creation {
     var shapes: [ObjectShape]
     /// The object whose attributes complete the template of a copy.
     var original: ObjectHandle?
+    /// The objects stand in for token objects in a trial, so they keep their labels.
+    var isSubstitute: Bool = false
 
     var kind: Kind { Kind(function: function, shape: shapes[0]) }
 
@@ -57,7 +59,7 @@ extension Session {
         var creation: Creation = creation
         for index in creation.templates.indices
         where creation.templates[index][.token] == true && journal.substitutes(creation.templates[index]) {
-            creation.templates[index][.token] = false
+            (creation.templates[index][.token], creation.isSubstitute) = (false, true)
         }
         let made: [ObjectHandle] = try createAndConfirm(creation, call)
         for (object, template) in zip(made, creation.templates) { journal.note(object, template) }
@@ -69,12 +71,12 @@ extension Session {
     {
         guard registry.verifiesObjects else { return try call(creation.templates).map { ObjectHandle($0) } }
         let temporaries: StoredTemporaries = registry.temporaries
-        if creation.templates.contains(where: creation.isTokenObject) || temporaries.isHonoured(creation.kind)
-        {
-            return try createAsRequested(creation, call)
+        if creation.templates.contains(where: creation.isTokenObject) {
+            return try create(creation, tag: nil, call)
         }
+        if temporaries.isHonoured(creation.kind) { return try createTagged(creation, call) }
         if temporaries.areExpected { return try createNamed(creation, call) }
-        let first: [ObjectHandle] = try createAsRequested(creation, call)
+        let first: [ObjectHandle] = try createTagged(creation, call)
         guard let found = try? readValues(first[first.count - 1], [(AttributeKey<Bool>.token.type, 1)]) else {
             return first
         }
@@ -93,21 +95,46 @@ extension Session {
         return named
     }
 
-    private func createAsRequested(_ creation: Creation, _ call: CreatingCall) throws(PKCS11Error)
+    /// Leaves the tag out if the HSM accepts the template only without it.
+    private func createTagged(_ creation: Creation, _ call: CreatingCall) throws(PKCS11Error)
+        -> [ObjectHandle]
+    {
+        // Whether a copy can get another label depends on its original.
+        let isCopy: Bool = creation.original != nil
+        let acceptsTag: Bool? = isCopy ? nil : registry.acceptsTag(creation.kind)
+        guard acceptsTag != false, !creation.isSubstitute else { return try create(creation, tag: nil, call) }
+        do {
+            let made: [ObjectHandle] = try create(creation, tag: SessionTag(), call)
+            if acceptsTag == nil { registry.noteTag(of: creation.kind, isAccepted: true) }
+            return made
+        } catch {
+            guard acceptsTag == nil, SessionTag.refusals.contains(error.returnValue) else { throw error }
+        }
+        let made: [ObjectHandle] = try create(creation, tag: nil, call)
+        registry.noteTag(of: creation.kind, isAccepted: false)
+        return made
+    }
+
+    private func create(_ creation: Creation, tag: SessionTag?, _ call: CreatingCall) throws(PKCS11Error)
         -> [ObjectHandle]
     {
         let login: LoginPeriod = registry.login
-        return try call(creation.templates).enumerated().map { index, handle in
+        return try call(creation.templates.map { tag?.applied(to: $0) ?? $0 }).enumerated().map {
+            index, handle in
             let template: Template = creation.templates[index]
             let isTokenObject: Bool = creation.isTokenObject(template)
-            // Only this process has its session objects, so the registry tells them apart.
             let identity: Template = Template {
                 $0[.token] = isTokenObject
                 if isTokenObject { $0[.id] = template[.id] }
             }
+            let inherited: SessionTag? = template[.label] == nil ? creation.original?.record?.alias?.tag : nil
+            let alias: TemporaryAlias? = (tag ?? inherited).map {
+                TemporaryAlias($0, like: creation.original)
+            }
+            alias?.update(from: template)
             return registry.add(
                 created: handle, identity: identity, shape: creation.shapes[index],
-                record: ObjectRecord(login: login, owner: isTokenObject ? nil : state))
+                record: ObjectRecord(login: login, owner: isTokenObject ? nil : state, alias: alias))
         }
     }
 

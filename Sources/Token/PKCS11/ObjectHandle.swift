@@ -58,7 +58,7 @@ final class ObjectRecord: Sendable {
     let login: LoginPeriod
     /// The session that a session object ends with; nil for a token object.
     let owner: SessionState?
-    /// Set for a session object that was renamed because the token may store it.
+    /// Set for a session object that has been renamed.
     let alias: TemporaryAlias?
     private let state = Atomic(State.present)
 
@@ -67,6 +67,9 @@ final class ObjectRecord: Sendable {
         self.login = login
         self.owner = owner
     }
+
+    /// Whether it is a session object that the token may have stored.
+    var mayBeStored: Bool { alias?.name != nil }
 
     var isPresent: Bool {
         state.load(ordering: .sequentiallyConsistent) == .present && !login.hasEnded && owner?.isOpen != false

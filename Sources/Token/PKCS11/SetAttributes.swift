@@ -12,7 +12,7 @@ extension Session {
         try verifyBeforeChange(object)
         defer { registry.noteChange(of: object) }
         let alias: TemporaryAlias? = object.record?.alias
-        let changes: Template = alias == nil ? template : template.withoutNames
+        let changes: Template = alias?.withoutNames(template) ?? template
         if alias != nil, changes.types.isEmpty {
             guard try attribute(.modifiable, of: object) != false else {
                 throw PKCS11Error(.setAttributeValue, .actionProhibited)

@@ -83,7 +83,7 @@ enum { ORDERS = 64, UNITS = 256, SHARED_BYTES = 4096, LEAK_BYTES = 64 << 20, SCR
 
 typedef enum {
     NOTHING, HANG, FREEZE, CRASH, CRASH_THREAD, EXIT, LEAK, LOGOUT, DROP, RENUMBER, EXPIRE, VECTOR, DELAY, BLOCK,
-    ANSWER, CORRUPTION, CENSUS,
+    ANSWER, CORRUPTION, CENSUS, LINGER,
 } action_t;
 
 typedef struct {
@@ -195,6 +195,7 @@ static int understand(const char *line, plan_t *plan) {
     order->every = 1;
     if (strcmp(action, "hang") == 0) order->action = HANG;
     else if (strcmp(action, "freeze") == 0) order->action = FREEZE;
+    else if (strcmp(action, "linger") == 0) order->action = LINGER;
     else if (strcmp(action, "crash") == 0) order->action = CRASH;
     else if (strcmp(action, "crash-thread") == 0) order->action = CRASH_THREAD;
     else if (strcmp(action, "exit") == 0) order->action = EXIT;
@@ -314,6 +315,9 @@ static void *crash(void *unused) {
 // True when the call under way is to write an initialization vector of the HSM's own, as AWS CloudHSM does for AES-GCM.
 static _Thread_local int makes_vector;
 
+// True when the call under way is to take effect, but not to return until the rules change.
+static _Thread_local int lingers;
+
 // Counts a call that the rule names, and returns whether the rule applies to it.
 static int is_due(order_t *order) {
     unsigned long call = atomic_fetch_add(&order->calls, 1);
@@ -351,13 +355,14 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         value = order->value;
     }
     pthread_rwlock_unlock(&lock);
+    lingers = action == LINGER;
     if (distance > 0) sleep_until(now() + distance);
     if (is_operation && (latency > 0 || service > 0)) {
         *result = serve(latency, service, count, queue);
         if (*result != CKR_OK) return 1;
     }
     switch (action) {
-        case NOTHING: case CORRUPTION: return 0;
+        case NOTHING: case CORRUPTION: case LINGER: return 0;
         case HANG: for (;;) pause();
         case FREEZE: freeze(); return 0;
         case CRASH: abort();
@@ -407,6 +412,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
         if (takes_turn) pthread_mutex_lock(&listing); \
         result = real.NAME ARGUMENTS; \
         if (takes_turn) pthread_mutex_unlock(&listing); \
+        if (lingers) note("lingering"), freeze(); \
         return result; \
     }
 

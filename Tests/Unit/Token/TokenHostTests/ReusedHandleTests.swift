@@ -121,6 +121,61 @@ import Testing
         }
     }
 
+    /// Begins a generation, and waits until the module has the key but withholds its handle.
+    private func lingeringGeneration(by application: Application, on host: PolicyHost) async throws
+        -> RingCall
+    {
+        let request = OperationRequest(
+            number: 8, session: 2, deadlineMilliseconds: 30_000,
+            operation: .generateKey(WireMechanism(Number.aesKeyGeneration), template: secretKeyTemplate))
+        let call = try application.client.begin(try request.encode(), deadline: Application.soon)
+        try await eventually("the key") { host.endpoint.count(of: "lingering") == 1 }
+        return call
+    }
+
+    @Test func lostSessionKeyNeverUsesOneThatIsStillBeingCreated() async throws {
+        try await with { host in
+            let master = try await host.key(1, rules: uses)
+            let (owner, other) = (try host.connect(), try host.connect(as: "web"))
+            _ = try other.bytes(encrypt(master))
+            let lost = try owner.makeKey()
+            try host.endpoint.order("C_EncryptInit renumber once\nC_GenerateKey linger once")
+            _ = try other.bytes(encrypt(master))
+            let generation = try await lingeringGeneration(by: other, on: host)
+            #expect(try owner.code(encrypt(lost)) != Number.ok)
+            try host.endpoint.order("")
+            #expect(RingCall.wait(for: generation, until: Application.soon))
+            let successor = try #require(OperationReply(decoding: try generation.take()).body.objects.first)
+            #expect(try other.code(encrypt(successor)) == Number.ok)
+        }
+    }
+
+    @Test func keyThatIsLostDuringItsCreationNeverUsesItsSuccessor() async throws {
+        try await with { host in
+            let master = try await host.key(1, rules: uses)
+            let (owner, other) = (try host.connect(), try host.connect(as: "web"))
+            _ = try other.bytes(encrypt(master))
+            try host.endpoint.order("C_EncryptInit renumber once\nC_GenerateKey linger once")
+            let generation = try await lingeringGeneration(by: owner, on: host)
+            _ = try other.bytes(encrypt(master))
+            _ = try other.makeKey()
+            try host.endpoint.order("")
+            #expect(RingCall.wait(for: generation, until: Application.soon))
+            let lost = try #require(OperationReply(decoding: try generation.take()).body.objects.first)
+            #expect(try owner.code(encrypt(lost)) != Number.ok)
+        }
+    }
+
+    @Test func tokenThatRejectsTheTagIsAskedWithoutIt() async throws {
+        try await with { host in
+            let application = try host.connect()
+            try host.endpoint.order("C_GenerateKey 0x12 once")
+            let before = host.endpoint.count(of: "C_GenerateKey")
+            for _ in 0..<3 { #expect(try application.code(encrypt(application.makeKey())) == Number.ok) }
+            #expect(host.endpoint.count(of: "C_GenerateKey") == before + 4)
+        }
+    }
+
     @Test func lostStreamNeitherContinuesNorClosesAnotherOne() async throws {
         try await with { host in
             let (first, second) = (try await host.key(1, rules: uses), try await host.key(2, rules: uses))

@@ -16,14 +16,10 @@ enum Hsmtokend {
     }
 
     static func main() {
-        if CommandLine.arguments.count == 3, CommandLine.arguments[1] == ModuleProbe.argument {
-            listSlots(CommandLine.arguments[2], isBrief: false)
-        }
-        if CommandLine.arguments.count == 4, CommandLine.arguments[1] == ModuleProbe.argument,
-            CommandLine.arguments[3] == ModuleProbe.briefArgument
-        {
-            alarm(ModuleProbe.briefSeconds)
-            listSlots(CommandLine.arguments[2], isBrief: true)
+        let isBrief: Bool = CommandLine.arguments.dropFirst(3) == [ModuleProbe.briefArgument]
+        if CommandLine.arguments.count == 3 || isBrief, CommandLine.arguments[1] == ModuleProbe.argument {
+            if isBrief { alarm(ModuleProbe.briefSeconds) }
+            listSlots(CommandLine.arguments[2], isBrief: isBrief)
         }
         if CommandLine.arguments.dropFirst() == [HostRequest.argument] {
             leave(ExitStatus.system, "cannot start a token host: \(HostRequest.follow())")

@@ -1,5 +1,4 @@
 import PKCS11
-import Synchronization
 import TokenOperations
 
 // Removes the keys of interrupted trials, and the session objects that a token has stored and whose session or process
@@ -7,23 +6,17 @@ import TokenOperations
 
 /// Runs one cleanup at a time.
 final class LeftoverCleanup: Sendable {
-    private let isRunning: Atomic<Bool> = Atomic(false)
+    private let task: SingleTask = SingleTask()
 
     /// Makes no call to a token without leftovers. After an error, the next cleanup continues.
     func start(on token: Token) {
-        guard token.hasLeftovers || TrialObjects.mayBeAbandoned,
-            !isRunning.exchange(true, ordering: .acquiring)
-        else { return }
-        do {
-            try OwnedThread.start { [self] in
-                if token.hasLeftovers, var session = try? token.openSession(readWrite: true) {
-                    try? session.destroyLeftovers()
-                }
-                if TrialObjects.mayBeAbandoned { try? TrialObjects.removeAbandoned(on: token) }
-                isRunning.store(false, ordering: .releasing)
+        guard token.hasLeftovers || TrialObjects.mayBeAbandoned else { return }
+        task.start {
+            if token.hasLeftovers, var session = try? token.openSession(readWrite: true) {
+                try? session.destroyLeftovers()
             }
-        } catch {
-            isRunning.store(false, ordering: .releasing)
+            if TrialObjects.mayBeAbandoned { try? TrialObjects.removeAbandoned(on: token) }
+            return true
         }
     }
 }

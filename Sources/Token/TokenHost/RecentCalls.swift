@@ -20,8 +20,8 @@ final class RecentCalls: Sendable {
         var lastError = CKR.OK
         /// Calls in progress that may rightly take minutes.
         var generations = 0
-        /// The mechanisms that the HSM has completed for this process.
-        var completed: Set<UInt64> = []
+        /// The mechanisms that the HSM has completed for this process. They are few, so hashing would cost more.
+        var completed: [UInt64] = []
         var creation: (failure: CreationFailure, at: Int64)?
     }
 
@@ -54,7 +54,7 @@ final class RecentCalls: Sendable {
                 // Random numbers and attributes can come from the module alone.
                 (state.succeededAt, state.failures) = (now, 0)
                 if case .streamBegin = operation { return }
-                if let mechanism { state.completed.insert(mechanism) }
+                if let mechanism, !state.completed.contains(mechanism) { state.completed.append(mechanism) }
             }
         }
     }

@@ -1,7 +1,6 @@
 import ClusterModel
 import Glibc
 import PKCS11
-import Synchronization
 import TokenHostLink
 
 // A module can keep computing after it has lost track of its token. SoftHSM does if it reads the token's file while
@@ -19,8 +18,7 @@ final class StaleModuleCheck: Sendable {
 
     private let modulePath: String
     private let environment: [String: String]
-    /// Stays set after a positive result, because this process is then replaced.
-    private let isRunning: Atomic<Bool> = Atomic(false)
+    private let task: SingleTask = SingleTask()
 
     init(_ configuration: TokenHostConfiguration) {
         modulePath = configuration.modulePath
@@ -30,19 +28,15 @@ final class StaleModuleCheck: Sendable {
     /// Does nothing while a check is running.
     /// - Parameter replace: Asks for a new token host, and returns false if there would be none.
     func start(on token: Token, known: TokenDescription, replace: @escaping @Sendable () -> Bool) {
-        guard !isRunning.exchange(true, ordering: .acquiring) else { return }
-        do {
-            try OwnedThread.start { [self] in
-                var pause: UInt32 = Self.pauseMicroseconds.lowerBound
-                while keepsFailing(token) {
-                    if childFinds(known), keepsFailing(token), replace() { return }
-                    usleep(pause)
-                    pause = min(2 * pause, Self.pauseMicroseconds.upperBound)
-                }
-                isRunning.store(false, ordering: .releasing)
+        task.start { [self] in
+            var pause: UInt32 = Self.pauseMicroseconds.lowerBound
+            while keepsFailing(token) {
+                // This process is about to be replaced, so it needs no further check.
+                if childFinds(known), keepsFailing(token), replace() { return false }
+                usleep(pause)
+                pause = min(2 * pause, Self.pauseMicroseconds.upperBound)
             }
-        } catch {
-            isRunning.store(false, ordering: .releasing)
+            return true
         }
     }
 

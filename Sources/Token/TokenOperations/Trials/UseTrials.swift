@@ -208,7 +208,7 @@ final class UseTrials {
         trial.refuse(.use(use), because: trial.rejection)
     }
 
-    /// A recorded refusal exempts the HSM from confirming results, so an occasional one must not count.
+    /// A recorded refusal keeps most calls from the HSM, so an occasional one must not count.
     private static func repeatingRefusals(_ body: () throws -> Void) throws {
         for _ in 0..<2 {
             do {

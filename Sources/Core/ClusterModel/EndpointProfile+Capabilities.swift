@@ -64,6 +64,10 @@ extension EndpointProfile {
     }
 }
 
+extension KeyCapabilities {
+    package var refusedUses: [MechanismUse] { refusals.compactMap { $0.capability.use } }
+}
+
 extension [KeyCapabilities] {
     package func entry(for variant: KeyVariant) -> KeyCapabilities? { first { $0.variant == variant } }
 

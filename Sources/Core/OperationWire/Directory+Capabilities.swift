@@ -21,7 +21,7 @@ extension Directory.Endpoint {
         parity = entries.entry(for: .defaultMasterKey)?.parity
         capabilities = []
         for entry in entries {
-            for case let use? in entry.refusals.map({ $0.capability.use }) { add(use, entry.variant) }
+            for use in entry.refusedUses { add(use, entry.variant) }
         }
         setMake(profile)
     }
@@ -41,7 +41,7 @@ extension Directory.Endpoint {
     fileprivate mutating func setMake(_ profile: EndpointProfile) {
         make = profile.revision.map { FNV1a.hash(($0 + (profile.restrictions ?? []).joined()).utf8) } ?? 0
         for entry in capabilities {
-            for case let use? in entry.refusals.map({ $0.capability.use }) {
+            for use in entry.refusedUses {
                 let refusal: String =
                     "\(entry.variant.name) \(use.mechanism) \(use.function) \(use.hash ?? 0)"
                 make &+= FNV1a.hash(refusal.utf8)
@@ -89,7 +89,7 @@ extension [Directory.Endpoint] {
         for (position, endpoint) in enumerated() {
             for entry in endpoint.capabilities {
                 var writer: ByteWriter = ByteWriter(capacity: 256)
-                let uses: [MechanismUse] = entry.refusals.compactMap { $0.capability.use }
+                let uses: [MechanismUse] = entry.refusedUses
                 writer.write(UInt32(position))
                 writer.write(entry.variant.keyType)
                 writer.write(entry.variant.isMasterKey)

@@ -18,6 +18,7 @@ struct EndpointCare: Sendable {
     var searches: [KeyIdentity: Int] = [:]
     var qualification = QualificationState()
     var keyTrials = KeyTrialState()
+    var losses: LossState = LossState()
     var backlog = CopyBacklog()
     var enrolFailures = 0
     /// Keys of which the latest scan found several objects, and when the scan was asked for that found them first.

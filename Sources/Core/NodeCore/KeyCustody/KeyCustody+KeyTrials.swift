@@ -55,7 +55,7 @@ extension KeyCustody {
     }
 
     /// The search for primes takes seconds, and some HSMs serve no other call meanwhile.
-    private func avoidsGeneration(of variant: KeyVariant) -> Bool { variant.kind == .rsa }
+    func avoidsGeneration(of variant: KeyVariant) -> Bool { variant.kind == .rsa }
 
     private func request(for trial: KeyTrialState.Trial, on name: EndpointName, revision: String)
         -> KeyTrialRequest
@@ -97,7 +97,10 @@ extension KeyCustody {
                 ? doubts == 0 || age >= pause
                 : !entry.refusals.isEmpty && age >= (entry.isDoubtful == true ? pause : Self.refusalLifetime)
             let isQuestioned: Bool = history?.isQuestioned == true && age >= pause
-            guard isDue || isQuestioned else { continue }
+            let isLost: Bool =
+                endpoints[name]?.losses.variants[entry.variant]?.isRetestDue(
+                    after: history?.endedAt, shortestPause: pause, at: moment.now) == true
+            guard isDue || isQuestioned || isLost else { continue }
             queueTrial(
                 of: entry.variant, .replication, on: name,
                 concernsOnlyUses: !isQuestioned && entry.revision == revision
@@ -110,9 +113,7 @@ extension KeyCustody {
     ) {
         // The new entry replaces the old one, so it must cover as much.
         let hasRefusedUses: Bool =
-            catalog.profile(of: name).keys?.entry(for: variant)?.refusals.contains {
-                $0.capability.use != nil
-            } == true
+            catalog.profile(of: name).keys?.entry(for: variant)?.refusedUses.isEmpty == false
         let trial: KeyTrialState.Trial = KeyTrialState.Trial(
             variant: variant, scope: hasRefusedUses ? .uses : scope,
             skipsReplication: concernsOnlyUses && avoidsGeneration(of: variant))
@@ -142,14 +143,7 @@ extension KeyCustody {
         case .success(.hsm(.triedKey(let entry, _))) where catalog.endpoints[name]?.fault == nil:
             // Nodes can have different versions of the module.
             if entry.isDoubtful != true, entry.revision == trialRevision(of: name) { history.doubts = 0 }
-            let earlier: KeyCapabilities? = catalog.profile(of: name).keys?.entry(for: variant)
-            // A refused use exempts the HSM from confirming results, so a new one is soon tried once more.
-            if variant.kind?.isPair == false,
-                entry.refusedUses.contains(where: { earlier?.refusedUses.contains($0) != true })
-            {
-                history.isQuestioned = true
-            }
-            if entry != earlier {
+            if entry != catalog.profile(of: name).keys?.entry(for: variant) {
                 proposeUpkeep("capabilities \(name)", .hsm(.recordCapabilities(name, [entry])))
             }
         case .success: break
@@ -236,6 +230,5 @@ extension KeyCustody {
 }
 
 extension KeyCapabilities {
-    fileprivate var refusedUses: [MechanismUse] { refusals.compactMap { $0.capability.use } }
     fileprivate var replicationRefusals: [Refusal] { refusals.filter { $0.capability.use == nil } }
 }

@@ -42,6 +42,7 @@ extension KeyCustody {
     mutating func advanceQualification() {
         for name in known.allEndpointNames
         where isQualifiable(name) && catalog.endpoints[name]?.isEnrolled == true {
+            if endpoints[name]?.losses.record == nil { noteRecord(of: name) }
             let (profile, state) = (
                 catalog.profile(of: name), endpoints[name]?.qualification ?? QualificationState()
             )
@@ -57,6 +58,8 @@ extension KeyCustody {
             let revision = known.reachableToken(at: name)?.revision
             let isRetestDue =
                 state.retestAt.map { moment.now >= $0 } == true
+                || endpoints[name]?.losses.restrictions?.loss.isRetestDue(
+                    after: state.answeredAt, shortestPause: Self.lossRetestPause, at: moment.now) == true
                 || revision != nil && revision != state.revision ?? profile.revision ?? revision
                 || profile.restrictions?.isEmpty == false
                     && moment.now - (state.repeatedAt ?? since)
@@ -82,6 +85,7 @@ extension KeyCustody {
         _ name: EndpointName, _ result: Result<EndpointReply, EndpointFailure>
     ) {
         var state = endpoints[name]?.qualification ?? QualificationState()
+        state.answeredAt = moment.now
         if case .success(.hsm(.qualified(let qualification))) = result {
             // Its replicas cannot be repaired until the trials show that it encrypts again.
             let hasStoppedEncrypting =
@@ -100,7 +104,6 @@ extension KeyCustody {
             let earlier: EndpointProfile = catalog.profile(of: name)
             if qualification.doubtfulLoss(after: earlier, revision: state.revision) == nil {
                 let results: TrialResults = TrialResults(qualification, after: earlier, pinned: pinned)
-                retestLoss(in: results.profile, after: earlier, &state)
                 propose(.hsm(.recordTrials(name, results)), for: .upkeep("qualify \(name)"))
             } else {
                 upkeep.remove("qualify \(name)")
@@ -117,19 +120,6 @@ extension KeyCustody {
         }
         state.retryAt = moment.now + settings.pause(after: state.failures + 1, isPersistent: true)
         endpoints[name, default: EndpointCare()].qualification = state
-    }
-
-    /// Even a definite refusal may last only seconds, for example while an officer edits the policy. The pause equals
-    /// the age of the loss, so that an ability returns to the record within twice the time for which it was gone.
-    private func retestLoss(
-        in profile: EndpointProfile, after earlier: EndpointProfile, _ state: inout QualificationState
-    ) {
-        let loss = state.loss ?? (at: moment.now, before: earlier)
-        guard loss.before.restrictions != nil, profile.hasLess(than: loss.before),
-            moment.now - loss.at < Self.refusalLifetime
-        else { return state.loss = nil }
-        let due = moment.now + max(Self.lossRetestPause, moment.now - loss.at)
-        (state.loss, state.retestAt) = (loss, min(due, state.retestAt ?? due))
     }
 
     /// The HSM's policy may have changed since the last trials.
@@ -180,11 +170,10 @@ struct QualificationState: Sendable {
     var sawRefusal = false
     /// The records have ruled out a requested key since the latest run.
     var isQuestioned = false
-    /// Since when the results have been worse than this earlier profile.
-    var loss: (at: Instant, before: EndpointProfile)?
     /// This leader's latest run began when all nodes knew the newest key types, and has not failed.
     var coversNewKeyTypes = false
     var repeatedAt: Instant?
+    var answeredAt: Instant?
     /// `TokenDescription.revision` at this leader's latest run.
     var revision: String?
     var failures = 0
@@ -192,12 +181,4 @@ struct QualificationState: Sendable {
     /// How many runs in a row had doubtful results, and when the next one is due.
     var doubts = 0
     var retestAt: Instant?
-}
-
-extension EndpointProfile {
-    fileprivate func hasLess(than earlier: EndpointProfile) -> Bool {
-        HSMRestriction.allCases.contains { has($0) && !earlier.has($0) }
-            || Level.allCases.drop { $0 != earlier.level }.dropFirst().contains(level)
-            || earlier.keyTypes.contains { !keyTypes.contains($0) }
-    }
 }

@@ -145,8 +145,11 @@ struct KeyCustody: Sendable {
             }
             // The entries have been discarded, so they may be tried again at once.
             if catalog.profile(of: name).keys == nil { endpoints[name]?.keyTrials.history = [:] }
+            noteRecord(of: name)
             retryCopies(involving: name)
-        case (.hsm(.recordCapabilities(let name, _)), _): retryCopies(involving: name)
+        case (.hsm(.recordCapabilities(let name, _)), _):
+            noteRecord(of: name)
+            retryCopies(involving: name)
         case (.hsm(.sealing(let command, _)), _): noteForSealing(command)
         case (.switchKeyStore, .keyStore(let keyStore)): endFilling(keyStore.name)
         default: break

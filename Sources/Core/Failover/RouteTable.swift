@@ -69,6 +69,7 @@ package final class RouteTable: Sendable {
     private let endpoints: [Directory.Endpoint]
     /// The mechanisms that appear in a capability record, so that other calls need no lookup.
     private let refusedMechanisms: Set<UInt64>
+    let probes: RefusalProbes
     /// The directory reflects the log at least up to this index.
     private let logIndex: UInt64
 
@@ -120,9 +121,8 @@ package final class RouteTable: Sendable {
         self.offering = offering
         endpoints = directory.endpoints
         refusedMechanisms = Set(
-            directory.endpoints.flatMap { $0.capabilities }.flatMap { $0.refusals }.compactMap {
-                $0.capability.use?.mechanism
-            })
+            directory.endpoints.flatMap { $0.capabilities }.flatMap { $0.refusedUses }.map { $0.mechanism })
+        probes = former?.probes ?? RefusalProbes()
         var settings = RouterSettings()
         settings.boundSilence(to: .milliseconds(Int64(directory.hedgeMilliseconds)))
         settings.deadline = .milliseconds(Int64(directory.deadlineMilliseconds))
@@ -182,12 +182,18 @@ package final class RouteTable: Sendable {
         !refusedMechanisms.isEmpty && mechanism.map(refusedMechanisms.contains) == true
     }
 
-    /// The routes to HSMs that have refused such an operation in trials.
-    package func routes(refusing operation: Operation, _ variant: KeyVariant?) -> EndpointSet {
-        guard let use = operation.use, let variant else { return EndpointSet() }
-        return EndpointSet(first: routes.count).subset {
-            endpoints[routes[$0].endpoint].capabilities.refusal(of: .use(use), variant) != nil
+    /// The routes to HSMs that have refused such a call in trials.
+    func routes(refusing subject: RefusalProbes.Subject) -> EndpointSet {
+        EndpointSet(first: routes.count).subset {
+            endpoint(of: $0).capabilities.refusal(of: .use(subject.use), subject.variant) != nil
         }
+    }
+
+    /// The same, without the HSMs that have since served such a call.
+    package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?) -> EndpointSet {
+        guard let use = operation.use, let variant else { return EndpointSet() }
+        let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
+        return routes(refusing: subject).subset { !probes.serves(subject, on: endpoint(of: $0).name) }
     }
 
     /// Leaves out the refusing routes, unless no other is active.
@@ -225,6 +231,11 @@ package final class RouteTable: Sendable {
                 && !router.board.cells[$0].differsFromMake.load(ordering: .relaxed)
         }
         return usual.contains(route) ? usual : router.device(at: route)
+    }
+
+    /// Those of the routes whose make is not that of any route in `others`.
+    func routes(_ routes: EndpointSet, unlike others: EndpointSet) -> EndpointSet {
+        others.reduce(routes) { $0.subtracting(self.routes(withMakeOf: $1)) }
     }
 
     /// Records that HSMs have refused a call that the one on `route` has served. Trials do not find every policy.

@@ -4,12 +4,13 @@ import hashlib
 import hmac
 import json
 import time
+from functools import partial
 
 import pytest
 
 from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import wait_for
-from e2e.support.cryptoki import Words
+from e2e.support.cryptoki import TokenError, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome
 from e2e.vendors.cms import attempt, await_storage_key, connect
 from e2e.vendors.test_policies import TWO, hsms
@@ -83,21 +84,74 @@ def test_occasional_refusal_of_a_use_is_not_recorded(cluster):
     assert entry["generate"] and [use for use in entry["refusedUses"] if use["function"] == "sign"] == []
 
 
+@pytest.mark.short
+@hsms(TWO)
+@pytest.mark.parametrize("refusal", ["C_SignInit 0x68", "C_DeriveKey 0x70", "C_DeriveKey 0x6"])
+def test_outdated_record_does_not_switch_result_checks_off(cluster, refusal):
+    cms, function = connect(cluster), refusal.split()[0]
+    master = cms.generate("CMS MK 01", SIGN=True, ENCRYPT=True, DERIVE=True)
+    use = partial(cms.derive, master) if function == "C_DeriveKey" else partial(cms.sign, master, "AES_CMAC")
+    expected = use()
+
+    def requests():
+        before = cluster.calls("hsm-b").count(function)
+        assert [use() for _ in range(5)] == [expected] * 5
+        return cluster.calls("hsm-b").count(function) - before
+
+    cluster.order("hsm-b", refusal)
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
+    wait_for("the record in the directory", lambda: requests() == 0)
+    cluster.order("hsm-b")
+    # Longer than the interval of the probes, and shorter than that of the leader's trials.
+    time.sleep(3)
+    assert requests() >= 5
+    cluster.order("hsm-a", "C_Sign corrupt", "C_DeriveKey corrupt")
+    try:
+        assert use() == expected
+    except TokenError as error:
+        assert "DEVICE_ERROR" in str(error)
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_restriction_that_an_operator_has_recorded_is_tried_again(cluster):
+    def profile():
+        return cluster.endpoint_status("hsm-a")["profile"]
+
+    connect(cluster)
+    before = profile()
+    cluster.order("hsm-a", "vendor derive-refused")
+    attempt(cluster, "endpoints", "qualify", "hsm-a", "--key-type=master-aes256")
+    wait_for("the restriction", lambda: profile() != before)
+    cluster.order("hsm-a")
+    wait_for("its end", lambda: profile() == before)
+
+
 @pytest.mark.long
 @hsms(TWO)
-def test_hsm_confirms_results_again_after_a_brief_refusal(cluster):
-    def is_asked():
-        before = cluster.calls("hsm-b").count("C_SignInit")
-        for _ in range(5):
-            cms.sign(master, "AES_CMAC")
-        return cluster.calls("hsm-b").count("C_SignInit") - before >= 5
-
+def test_refusal_that_an_operator_has_recorded_is_tried_again(cluster):
     cms = connect(cluster)
-    master = cms.generate("CMS MK 01", SIGN=True, ENCRYPT=True, DERIVE=True)
-    wait_for("the comparison", is_asked)
-    cluster.order("hsm-b", "C_SignInit 0x68")
-    end = time.monotonic() + 5
-    while time.monotonic() < end:
-        outcome(cms.sign, master, "AES_CMAC")
+    cms.generate_pair("first")
+    cluster.order("hsm-b", "vendor no-ecdh")
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=p256")
     cluster.order("hsm-b")
-    wait_for("the comparison", lambda: is_asked() and is_asked())
+    before = cluster.calls("hsm-b").count("C_DeriveKey")
+    pairs = cluster.calls("hsm-b").count("C_GenerateKeyPair")
+    wait_for(
+        "the trial",
+        lambda: cluster.calls("hsm-b").count("C_GenerateKeyPair") > pairs
+        and cluster.calls("hsm-b").count("C_DeriveKey") > before,
+    )
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_session_keys_keep_their_labels(cluster):
+    cms, template = connect(cluster), {"TOKEN": False, "ENCRYPT": True}
+    named, unnamed = cms.aes("mine", **template), cms("C_GenerateKey", KEY_GENERATION, {"VALUE_LEN": 16}, Words())
+    assert [cms.get(key, "LABEL") for key in (named, unnamed)] == [b"mine", b""]
+    cms("C_SetAttributeValue", named, {"LABEL": b"renamed", "ID": b"7"})
+    copies = [cms("C_CopyObject", named, changes, Words()) for changes in ({"DECRYPT": False}, {"LABEL": b"copy"})]
+    names = [(cms.get(key, "LABEL"), cms.get(key, "ID")) for key in [named, *copies]]
+    assert names == [(b"renamed", b"7"), (b"renamed", b"7"), (b"copy", b"7")]
+    assert len({cms.encrypt(key) for key in [named, *copies]}) == 1

@@ -95,7 +95,7 @@ extension DirectoryView {
                 let derivation = recipe.operation(ObjectReference.placeholders(recipe.sources.count))
             {
                 creators = table.narrowing(
-                    creators, without: table.routes(refusing: derivation, variant(of: base)))
+                    creators, without: table.routes(ruledOutFor: derivation, variant(of: base)))
             }
             return usable.subtracting(creators).isEmpty ? creators : creators.union(placed([key]))
         }

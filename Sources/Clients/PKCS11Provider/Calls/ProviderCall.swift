@@ -101,7 +101,7 @@ extension Library {
                 let (operation, keys): (Operation, [KeySource]) = plan.subject(of: call)
                 routed.applyCapabilities(
                     for: operation, keys.first.flatMap(call.view.variant),
-                    awaitsAll: call.view.checksMasterKey(keys), in: call.view.table)
+                    awaitsAll: call.view.checksMasterKey(keys), in: call.view.table, at: clock.now())
             }
             if let givenCheck {
                 routed.check = givenCheck

@@ -51,6 +51,10 @@ package struct Call: Sendable {
     package let resumed: EndpointSet
     /// The routes to HSMs that have refused such calls in trials, while another HSM with the keys has not.
     private(set) var incapable: EndpointSet = EndpointSet()
+    /// Those of them for which a compared call does not wait as it does for a capable HSM.
+    private(set) var ruledOut: EndpointSet = EndpointSet()
+    /// Set for a compared call that asks some of them, whose replies confirm or disprove their records.
+    private(set) var probe: RefusalProbes.Subject?
     /// The routes that would be eligible if all HSMs were in service.
     let candidates: EndpointSet
     let mechanism: UInt64?
@@ -86,17 +90,34 @@ package struct Call: Sendable {
     /// Prefers the HSMs that are capable of the operation. The others stay eligible, because a record can be outdated.
     /// - Parameters:
     ///   - variant: That of the operation's first key.
-    ///   - awaitsAll: The call would wait for every eligible HSM, so the others get it only if no capable one is ready.
+    ///   - awaitsAll: The call would wait for every eligible HSM. The others then get it only if no capable one is
+    ///     ready, or as a probe if its result would be unchecked.
     package mutating func applyCapabilities(
-        for operation: Operation, _ variant: KeyVariant?, awaitsAll: Bool = false, in table: RouteTable
+        for operation: Operation, _ variant: KeyVariant?, awaitsAll: Bool = false, in table: RouteTable,
+        at now: Instant
     ) {
-        let refusing: EndpointSet = table.routes(refusing: operation, variant)
-        let offering: EndpointSet = operation.use.map { table.routes(offering: $0.mechanism) } ?? .all
-        let capable: EndpointSet = candidates.intersection(offering).subtracting(refusing)
+        guard let use = operation.use, let variant else { return }
+        let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
+        let refusing: EndpointSet = table.routes(refusing: subject)
+        let capable: EndpointSet = candidates.intersection(table.routes(offering: use.mechanism))
+            .subtracting(refusing)
         guard !refusing.isEmpty, !capable.isEmpty else { return }
         incapable = refusing
         preferred = preferred.intersection(capable).isEmpty ? capable : preferred.intersection(capable)
-        if awaitsAll { eligible = table.narrowing(eligible, without: refusing).union(resumed) }
+        guard awaitsAll else { return }
+        ruledOut = table.routes(ruledOutFor: operation, variant)
+        var asked: EndpointSet = table.narrowing(eligible, without: ruledOut).union(resumed)
+        // A multi-part operation cannot take up another HSM after its beginning.
+        if resumed.isEmpty, table.router.deviceCount(asked) == 1 {
+            for route in table.router.ready(among: eligible)
+            where !asked.contains(route)
+                && table.probes.claim(subject, on: table.endpoint(of: route).name, at: now)
+            {
+                asked = asked.union(eligible.intersection(table.router.device(at: route)))
+            }
+        }
+        eligible = asked
+        if !asked.intersection(refusing).isEmpty { probe = subject }
     }
 }
 

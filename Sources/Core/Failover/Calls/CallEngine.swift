@@ -105,6 +105,7 @@ package struct CallEngine {
         routing.distrustsOutvoted = call.check.canProveFault
         routing.mayBeRandomized = call.check.mayBeRandomized
         routing.isKnownRandomized = call.check.isKnownRandomized
+        routing.ruledOut = call.ruledOut
         if call.check.isOptional { routing.makeOptional(at: now) }
         if call.check.isConfirmation { routing.makeConfirmation(isRequired: false, at: now) }
         guard call.crashes.isAtLimit else { return }
@@ -223,8 +224,7 @@ package struct CallEngine {
         return ReplyClassifier(
             kind: kind, check: check, retry: call.retry, failures: table.failureTables[route],
             hsm: table.routes[route].name.endpoint, isIncapable: call.incapable.contains(route),
-            hasOtherMake: !finished.reduce(call.eligible) { $0.subtracting(table.routes(withMakeOf: $1)) }
-                .isEmpty,
+            hasOtherMake: !table.routes(call.eligible, unlike: finished).isEmpty,
             isLimitedByMechanism: call.isLimitedByMechanism
         ).classify(delivery, localRejection: localRejection)
     }
@@ -347,8 +347,22 @@ package struct CallEngine {
     /// Releases the call's places in the router. The driver cancels the requests that are still in flight.
     package mutating func finish(at now: Instant) {
         routing.finish(at: now)
+        if let subject = call.probe { noteProbe(subject, at: now) }
         guard !refusals.limited.isEmpty, case .complete(let result)? = conclusion else { return }
         table.noteDifference(of: refusals.limited, from: result.route)
+    }
+
+    private func noteProbe(_ subject: RefusalProbes.Subject, at now: Instant) {
+        let served: EndpointSet = routing.vote.answers.reduce(EndpointSet()) {
+            $1.ballot.isResult ? $0.union($1.device) : $0
+        }
+        // An HSM that has served stays awaited if it is merely busy, or if the request is invalid.
+        var refused: EndpointSet = call.ruledOut.intersection(tried)
+        if !served.isEmpty { refused = refused.union(refusals.refusing) }
+        for route in call.incapable.intersection(served.union(refused)) {
+            table.probes.note(
+                subject, on: table.endpoint(of: route).name, isServed: served.contains(route), at: now)
+        }
     }
 
     private var needsAlternative: Bool {
@@ -362,7 +376,8 @@ package struct CallEngine {
         let ballot: ResultVote.Ballot = vote.answers[position].ballot
         // HSMs reject invalid input with different errors.
         let isSeconded: Bool = ballot.isStatedRejection && table.router.deviceCount(vote.settled) > 1
-        let reliesOnAbsence: Bool = vote.insistsOnConfirmation && !ballot.isRefusal && !isSeconded
+        let reliesOnAbsence: Bool =
+            vote.insistsOnConfirmation && !ballot.isRefusal && !isSeconded && !routing.lacksCapableHSM
         conclusion = .verify(
             UnconfirmedResponse(
                 response: position, route: vote.answers[position].route, isResult: ballot.isResult,

@@ -28,11 +28,11 @@ struct RefusalHistory {
         let device: EndpointSet
         /// The HSM has refused the call itself, for whatever reason.
         let isRefusal: Bool
+        /// It has refused the operation for a reason that does not depend on its replica of the key.
+        let isProhibition: Bool
     }
 
     private var entries: [Entry] = []
-    /// The HSMs that have refused the operation for a reason that does not depend on their replica of the key.
-    private var prohibiting: EndpointSet = EndpointSet()
     /// The routes that have lost a request or their HSM.
     private var broken: EndpointSet = EndpointSet()
 
@@ -44,10 +44,18 @@ struct RefusalHistory {
         }
     }
 
+    /// The HSMs that have replied with anything but a device error.
+    var refusing: EndpointSet { routes { $0.cause != .device } }
+
     /// - Parameter device: All routes to the HSM that has replied.
     mutating func note(_ reply: ReplyClass, to kind: RequestKind, on route: Int, of device: EndpointSet) {
-        func add(_ cause: Cause, _ error: CallError? = nil, isRefusal: Bool = false) {
-            entries.append(Entry(cause: cause, error: error, device: device, isRefusal: isRefusal))
+        func add(
+            _ cause: Cause, _ error: CallError? = nil, isRefusal: Bool = false, isProhibition: Bool = false
+        ) {
+            entries.append(
+                Entry(
+                    cause: cause, error: error, device: device, isRefusal: isRefusal,
+                    isProhibition: isProhibition))
         }
         func cause(of error: CallError) -> Cause? {
             if case .sessionKey(_, becomesTokenKey: false) = kind { return .key }
@@ -61,10 +69,10 @@ struct RefusalHistory {
             add(cause(of: error) ?? .isolated, error)
         case .unsuitable(_, let error, _): add(cause(of: error) ?? .request, error)
         case .refused(let error, let precedence):
-            add(cause(of: error) ?? .request, error, isRefusal: true)
-            if precedence == .policy, kind == .operation || kind == .deferrable || kind == .streamBegin {
-                prohibiting = prohibiting.union(device)
-            }
+            let isOperation: Bool = kind == .operation || kind == .deferrable || kind == .streamBegin
+            add(
+                cause(of: error) ?? .request, error, isRefusal: true,
+                isProhibition: precedence == .policy && isOperation)
         case .failed(let outcome, _) where outcome.mayHaveLostObjects || outcome == .notDelivered:
             broken.insert(route)
         case .failed(.failure(let failure), _) where failure.failureClass == .badRequest: add(.request)
@@ -77,11 +85,12 @@ struct RefusalHistory {
     /// and are of a make that has already answered. An HSM that is merely slow, busy or not yet connected is awaited.
     func isFinal(despite remaining: EndpointSet, in table: RouteTable) -> Bool {
         guard !remaining.isEmpty, !broken.isEmpty else { return false }
-        let answered: EndpointSet = prohibiting.union(rejection(in: table)?.1 ?? EndpointSet())
+        let answered: EndpointSet = routes { $0.isProhibition }.union(
+            rejection(in: table)?.1 ?? EndpointSet())
         return table.router.healthy(among: remaining).isEmpty
             && table.router.ready(among: remaining).subtracting(broken).isEmpty
             && broken.reduce(remaining) { $0.subtracting(table.router.device(at: $1)) }.isEmpty
-            && answered.reduce(remaining) { $0.subtracting(table.routes(withMakeOf: $1)) }.isEmpty
+            && table.routes(remaining, unlike: answered).isEmpty
     }
 
     /// The error to report in place of the one that the replies suggest.
@@ -90,9 +99,7 @@ struct RefusalHistory {
     {
         let (lackingKeys, lackingMechanism): (EndpointSet, EndpointSet) = (routes(.key), routes(.mechanism))
         let capable: EndpointSet = call.candidates.subtracting(call.incapable).subtracting(lackingKeys)
-        func unlike(_ routes: EndpointSet) -> EndpointSet {
-            routes.reduce(capable) { $0.subtracting(table.routes(withMakeOf: $1)) }
-        }
+        func unlike(_ routes: EndpointSet) -> EndpointSet { table.routes(capable, unlike: routes) }
         func hasOtherMake(than refusing: EndpointSet, among others: EndpointSet) -> Bool {
             !refusing.isEmpty && !unlike(refusing).intersection(others).isEmpty
         }

@@ -27,6 +27,8 @@ package struct RoutedOperation {
     /// Whether an HSM may add randomness of its own to the result.
     package var mayBeRandomized = false
     var isKnownRandomized: Bool = false
+    /// The routes to HSMs that are expected to refuse, and so are no reason to fail the call when they are busy.
+    var ruledOut: EndpointSet = EndpointSet()
     private let router: Router
     private var call: RoutedCall
     /// The HSMs that disagreed have been asked a second time.
@@ -58,6 +60,11 @@ package struct RoutedOperation {
     var inFlight: EndpointSet { call.inFlight }
     /// The routes from which the call still hopes for an answer.
     var remaining: EndpointSet { router.board.able(call).union(call.inFlight) }
+
+    /// Whether no HSM that is expected to serve the call could confirm the answers.
+    var lacksCapableHSM: Bool {
+        !ruledOut.isEmpty && call.eligible.subtracting(vote.settled).subtracting(ruledOut).isEmpty
+    }
 
     var crashes: CrashCount {
         get { call.crashes }
@@ -211,7 +218,7 @@ package struct RoutedOperation {
         // The next answer is then the result itself and not its check, so it keeps the time of an unchecked call.
         if vote.seeksCapableHSM { return }
         guard call.insistsOnConfirmation || call.distrusted.contains(endpoint), !vote.isDisputed,
-            !vote.settled.isEmpty
+            !vote.settled.isEmpty, !lacksCapableHSM || vote.rule == .required
         else {
             return makeOptional(at: now)
         }

@@ -142,15 +142,15 @@ final class EndpointCalls: Sendable {
             routed.check = try checkSelector.check(
                 for: subject, among: routed.eligible, of: call.table, settings: call.resultChecks)
         } catch { return .failure(NodeCallError(cause: error)) }
+        let now: Instant = Clock.moment.now
         if let variant = call.variant, let operation = transport.subject {
             routed.applyCapabilities(
-                for: operation, variant, awaitsAll: routed.check.rule == .compared, in: call.table)
+                for: operation, variant, awaitsAll: routed.check.rule == .compared, in: call.table, at: now)
         }
         if routed.check.rule.compares {
             routed.check.type = routed.check.type.with(
                 key: call.key.map { UInt64(truncatingIfNeeded: $0.hashValue) })
         }
-        let now: Instant = Clock.moment.now
         routed.check.otherValueForBadInput = call.otherValueForBadInput
         (routed.retry, routed.rounds) = (call.retry, call.rounds)
         (routed.deadline, routed.requestTimeout) = (now + call.timeLimit, call.requestTimeout)

@@ -28,6 +28,10 @@ struct CallEngineTests {
         _ retry: RetryRule, _ rule: ResultVote.Rule = .first, records: [KeyCapabilities] = [],
         slow: Int? = nil, creatingKey: Int? = nil, reply: (Int) -> Delivery?
     ) throws -> (outcome: Result<CallResult, CallError>, asked: [Int]) {
+        try run(retry, rule, in: table(records), slow: slow, creatingKey: creatingKey, reply: reply)
+    }
+
+    private func table(_ records: [KeyCapabilities], after former: RouteTable? = nil) throws -> RouteTable {
         var directory = Directory(
             epoch: 1, clusterName: "", tokenLabel: "", tokenSerialNumber: "",
             endpoints: ["a", "b", "c"].map { .init(name: $0, service: .inService, socketPath: $0) },
@@ -39,13 +43,21 @@ struct CallEngineTests {
         }
         directory.resultChecks = .standard
         let table = RouteTable(
-            try Directory(decoding: directory.encode()), localNode: nil, seed: 0, processors: 8, after: nil)
+            try Directory(decoding: directory.encode()), localNode: nil, seed: 0, processors: 8, after: former
+        )
         table.update { _ in RouteCondition(isReady: true) }
+        return table
+    }
+
+    private func run(
+        _ retry: RetryRule, _ rule: ResultVote.Rule, in table: RouteTable, awaitsAll: Bool = false,
+        after start: Duration = .zero, slow: Int? = nil, creatingKey: Int? = nil, reply: (Int) -> Delivery?
+    ) throws -> (outcome: Result<CallResult, CallError>, asked: [Int]) {
         var call = try Call(RouteRequirements(mechanism: CKM.AES_CMAC), in: table)
         (call.retry, call.check.rule) = (retry, rule)
         let signing = Operation.data(.sign, key: nil, WireMechanism(CKM.AES_CMAC), input: [], signature: [])
-        call.applyCapabilities(for: signing, .defaultMasterKey, in: table)
-        var (now, asked, inFlight) = (Instant.origin + .seconds(100), [Int](), [Int]())
+        var (now, asked, inFlight) = (Instant.origin + .seconds(100) + start, [Int](), [Int]())
+        call.applyCapabilities(for: signing, .defaultMasterKey, awaitsAll: awaitsAll, in: table, at: now)
         var engine = CallEngine(call, in: table, at: now)
         let slowUntil = now + .seconds(1)
         defer {
@@ -125,6 +137,39 @@ struct CallEngineTests {
             }
             #expect(try outcome.get().route == capable)
         }
+    }
+
+    @Test func anHSMConfirmsResultsAgainWhateverItsRecordSays() throws {
+        let records = [Self.record(), Self.record(signs: false), Self.record(signs: false)]
+        var table = try table(records)
+        func call(after milliseconds: Int, serving: Int...) throws -> (asked: [Int], isConfirmed: Bool) {
+            table = try self.table(records, after: table)
+            let (outcome, asked) = try run(
+                .freely, .compared, in: table, awaitsAll: true, after: .milliseconds(milliseconds)
+            ) { serving.contains($0) ? Self.success : Self.error(CKR.MECHANISM_INVALID) }
+            return (asked.sorted(), try !outcome.get().confirmedBy.isEmpty)
+        }
+        #expect(try call(after: 0, serving: 0) == ([0, 1, 2], false))
+        #expect(try call(after: 1_000, serving: 0) == ([0], false))
+        #expect(try call(after: 2_100, serving: 0, 1).isConfirmed)
+        #expect(try call(after: 2_200, serving: 0, 1) == ([0, 1], true))
+        #expect(try !call(after: 2_300, serving: 0).isConfirmed)
+        #expect(try !call(after: 2_400, serving: 0).asked.contains(1))
+    }
+
+    @Test func noProbeIsSentWhileTwoHSMsAreCapable() throws {
+        let table = try table([Self.record(), Self.record(), Self.record(signs: false)])
+        let (_, asked) = try run(.freely, .compared, in: table, awaitsAll: true) { _ in Self.success }
+        #expect(asked.sorted() == [0, 1])
+    }
+
+    @Test(arguments: [false, true]) func anUnansweredProbeDoesNotFailTheCall(isSaturated: Bool) throws {
+        let table = try table([Self.record(), Self.record(signs: false), Self.record(signs: false)])
+        table.update { RouteCondition(isReady: true, isSaturated: isSaturated && $0 != 0) }
+        let (outcome, asked) = try run(.freely, .compared, in: table, awaitsAll: true) {
+            $0 == 0 ? Self.success : nil
+        }
+        #expect(try outcome.get().route == 0 && asked.count > 1)
     }
 
     @Test(arguments: 0..<3) func aRefusalIsNotReportedWhileAnotherMakeIsUnavailable(_ absent: Int) throws {

@@ -59,8 +59,9 @@ extension Session {
         var creation: Creation = creation
         for index in creation.templates.indices
         where creation.templates[index][.token] == true && journal.substitutes(creation.templates[index]) {
-            (creation.templates[index][.token], creation.isSubstitute) = (false, true)
+            creation.templates[index][.token] = false
         }
+        creation.isSubstitute = creation.templates.contains(where: journal.substitutes)
         let made: [ObjectHandle] = try createAndConfirm(creation, call)
         for (object, template) in zip(made, creation.templates) { journal.note(object, template) }
         return made

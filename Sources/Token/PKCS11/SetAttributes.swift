@@ -12,8 +12,8 @@ extension Session {
         try verifyBeforeChange(object)
         defer { registry.noteChange(of: object) }
         let alias: TemporaryAlias? = object.record?.alias
-        let changes: Template = alias?.withoutNames(template) ?? template
-        if alias != nil, changes.types.isEmpty {
+        let changes: Template = alias?.translating(template) ?? template
+        if alias?.name != nil, changes.types.isEmpty {
             guard try attribute(.modifiable, of: object) != false else {
                 throw PKCS11Error(.setAttributeValue, .actionProhibited)
             }

@@ -1,5 +1,7 @@
 import Synchronization
 
+// Session objects have names of the cluster's choosing on the token, which their creators must never see.
+
 /// What the creator of a renamed session object reads in place of the attributes on the token.
 final class TemporaryAlias: Sendable {
     /// Set if the token may have stored the object.
@@ -28,11 +30,11 @@ final class TemporaryAlias: Sendable {
 
     func apply(to values: inout Template) { values.replaceValues(from: shown.withLock { $0 }) }
 
-    /// The changes that the token may get.
-    func withoutNames(_ changes: Template) -> Template {
+    /// The changes that the token gets. They leave the object's name or tag in place.
+    func translating(_ changes: Template) -> Template {
+        if let tag { return changes[.label] == nil ? changes : tag.applied(to: changes) }
         var rest: Template = changes
-        rest[.label] = nil
-        if name != nil { rest[.id] = nil }
+        (rest[.id], rest[.label]) = (nil, nil)
         return rest
     }
 }

@@ -1,5 +1,7 @@
 import Synchronization
 
+// Health checks start work that takes many HSM calls, and must neither wait for it nor start it twice.
+
 /// Background work on a thread of its own, of which at most one runs at a time.
 final class SingleTask: Sendable {
     private let isRunning: Atomic<Bool> = Atomic(false)

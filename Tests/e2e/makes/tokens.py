@@ -1,6 +1,7 @@
 """Looks into the HSMs behind the cluster's back."""
 
 import os
+import re
 from collections import Counter
 from uuid import UUID
 
@@ -12,6 +13,8 @@ from e2e.support.session import AES
 
 # The sessions of each token host. They are few, so that their test keys cannot hide a leak.
 SESSIONS = 2
+# What precedes the label of a session object on the HSM.
+TAG = re.compile("HSMCluster[0-9a-f]{12}")
 # Each session keeps a key without a label to test MACs, ciphertext and wrapped keys (ValidInputTest.swift).
 TEST_KEYS = 3 * SESSIONS
 PERMANENT = {b"HSMCluster transport", b"HSMCluster owner"}
@@ -64,4 +67,4 @@ def session_objects(cluster, names):
     # This searches every HSM, which saves waiting for the next health check.
     cluster.cli("master-keys", "discover", ok=None)
     wait_for("the numbers of session objects", lambda: all(file.exists() for file in files.values()))
-    return {name: Counter(file.read_text().splitlines()) for name, file in files.items()}
+    return {name: Counter(TAG.sub("", file.read_text()).splitlines()) for name, file in files.items()}

@@ -114,11 +114,16 @@ extension TokenOperator {
                     $0[.sensitive] = true
                     if template[.extractable] == false { $0[.extractable] = false }
                 }, of: again)
+            // The cluster enforces the lock of a token key. That of a session key can now be set only in a copy.
+            guard template[.modifiable] == false, template[.token] != true else { return again }
+            let locked: ObjectHandle = try session.copyObject(
+                again, changing: Template { $0[.modifiable] = false })
+            try? session.destroyObject(again)
+            return locked
         } catch {
             try? session.destroyObject(again)
             throw error
         }
-        return again
     }
 
     private static var guarding: [AttributeType] {

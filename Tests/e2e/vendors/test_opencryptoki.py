@@ -47,6 +47,27 @@ def test_padding_of_an_impossible_length_is_invalid(cluster, decrypt):
             assert decrypt(session, key, ending_with(byte)) == BLOCK * 3 + bytes([byte]) * (16 - byte)
 
 
+@pytest.mark.parametrize("extractable", [False, True])
+def test_generated_key_stays_unmodifiable(cluster, extractable):
+    cluster.await_service()
+    with cluster.application() as session:
+        template = {"TOKEN": False, "SENSITIVE": True, "EXTRACTABLE": extractable, "DECRYPT": False}
+        # The first generation creates the storage key, without which a key is not restored from its package.
+        for _ in range(2):
+            key = session.aes(**template, ENCRYPT=True, MODIFIABLE=False)
+            for change in {"DECRYPT": True}, {"LABEL": b"other"}:
+                assert outcome(session, "C_SetAttributeValue", key, change) == "ATTRIBUTE_READ_ONLY"
+            assert len(session.encrypt(key)) == len(BLOCK)
+
+
+def test_imported_session_key_can_become_a_token_key(cluster):
+    cluster.await_service()
+    with cluster.application() as session:
+        key = session("C_CreateObject", AES | {"VALUE": VALUE, "ENCRYPT": True}, Words())
+        stored = session("C_CopyObject", key, {"TOKEN": True, "LABEL": b"stored"}, Words())
+        assert session.encrypt(stored) == session.encrypt(key)
+
+
 def test_oaep_label_is_still_there_when_the_module_reads_it(cluster):
     label = b"label" * 8
     mechanism = Mechanism("RSA_PKCS_OAEP", ("CKM_SHA_1", "CKG_MGF1_SHA1", 1, label, len(label)))

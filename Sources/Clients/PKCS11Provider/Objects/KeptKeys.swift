@@ -171,6 +171,14 @@ extension Library {
         kept += try read([CKA.MODIFIABLE, CKA.DESTROYABLE]).filter {
             $0.value == .bytes([0])
         }
+        // opencryptoki reports no length for a key whose template had only the value.
+        if kept.number(CKA_VALUE_LEN) ?? 0 == 0, case .session(let object) = source,
+            kept.number(CKA_KEY_TYPE).flatMap({ ApplicationKey.Kind(keyType: $0) })?.hasLengthAttribute
+                == true,
+            let length = object.requested({ $0.bytes(CKA_VALUE)?.count })
+        {
+            kept = kept.changed(by: [WireAttribute(CKA.VALUE_LEN, bytes: ulongBytes(UInt64(length)))])
+        }
         if rights.number(CKA_CLASS) == CKO.DATA {
             kept += try read([CKA.PRIVATE])
             try Self.checkPrivacy(ofCopy: template, wasPrivate: kept.isPrivate())

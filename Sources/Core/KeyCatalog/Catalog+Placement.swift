@@ -106,6 +106,9 @@ extension Catalog {
                 + (restriction.remedy.map { "\($0) " } ?? "")
         }
         for name in names {
+            if shape.isImported, profile(of: name).level == .keeps {
+                causes.append("\(name) cannot import keys (its profile is keeps). ")
+            }
             if let obstacle = proofObstacle(to: shape, on: name) { causes.append("\(name): \(obstacle). ") }
             for capability in needed {
                 guard case .refusal(let reason)? = profile(of: name).limitation(of: capability, shape.variant)

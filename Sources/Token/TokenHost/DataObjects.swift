@@ -219,8 +219,10 @@ extension DataWorker {
             let object = try find(reference, client, .objectHandle)
             // With a CKA_ID of the client's choice, the copy could pass for another object that it offers to the node.
             if case .clusterKey = reference { wireTemplate.removeAll { !Self.uses.contains($0.type) } }
-            let template = try omittingForcedSensitivity(
+            var template = try omittingForcedSensitivity(
                 DataTranslation.sessionObject(copy: wireTemplate), of: client.owned(reference))
+            // The copy inherits it, and SoftHSM rejects every attribute that follows CKA_MODIFIABLE false.
+            if object.identity[.token] == false { template[.token] = nil }
             return { [try $0.session.copyObject(object, changing: template)] }
         default: throw DataRefusal(.functionNotSupported)
         }

@@ -2,7 +2,7 @@ import ClusterModel
 internal import Synchronization
 
 // A capability record can be outdated, and the leader cannot keep trying an HSM that refuses for good. A caller whose
-// master key results would be unchecked therefore asks the HSM itself at intervals, with one of its real calls.
+// master key results would be unchecked therefore asks the HSM itself at intervals, with its real calls.
 
 /// What one caller has seen of the uses that the records rule out. The HSM's next reply replaces an observation.
 final class RefusalProbes: Sendable {
@@ -18,7 +18,7 @@ final class RefusalProbes: Sendable {
 
     private enum Observation: Equatable {
         case serves
-        /// The HSM has refused, or a probe is under way or has had no reply.
+        /// When the HSM has refused a probe, or the call has stopped waiting for it.
         case probed(Instant)
     }
 
@@ -31,17 +31,17 @@ final class RefusalProbes: Sendable {
         observations.withLock { $0[Key(hsm: hsm, subject: subject)] == .serves }
     }
 
-    /// True for one call in each interval, which must then ask the HSM.
-    func claim(_ subject: Subject, on hsm: String, at now: Instant) -> Bool {
-        let key: Key = Key(hsm: hsm, subject: subject)
-        return observations.withLock { observations in
-            if case .probed(let time)? = observations[key], now - time < Self.interval { return false }
-            if observations[key] != .serves { observations[key] = .probed(now) }
+    /// True until a probe has ended, because the calls that run beside it would otherwise be unchecked.
+    func isDue(_ subject: Subject, on hsm: String, at now: Instant) -> Bool {
+        guard case .probed(let time)? = observations.withLock({ $0[Key(hsm: hsm, subject: subject)] }) else {
             return true
         }
+        return now - time >= Self.interval
     }
 
-    func note(_ subject: Subject, on hsm: String, isServed: Bool, at now: Instant) {
-        observations.withLock { $0[Key(hsm: hsm, subject: subject)] = isServed ? .serves : .probed(now) }
+    /// - Parameter isServed: Nil if the HSM has not replied, which does not outweigh its result for another call.
+    func note(_ subject: Subject, on hsm: String, isServed: Bool?, at now: Instant) {
+        let key: Key = Key(hsm: hsm, subject: subject)
+        observations.withLock { $0[key] = isServed ?? ($0[key] == .serves) ? .serves : .probed(now) }
     }
 }

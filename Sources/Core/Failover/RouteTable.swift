@@ -183,17 +183,27 @@ package final class RouteTable: Sendable {
     }
 
     /// The routes to HSMs that have refused such a call in trials.
-    func routes(refusing subject: RefusalProbes.Subject) -> EndpointSet {
-        EndpointSet(first: routes.count).subset {
-            endpoint(of: $0).capabilities.refusal(of: .use(subject.use), subject.variant) != nil
+    /// - Parameter isFromMasterKey: Trials do not cover derived keys, so those of master keys of the same type apply.
+    func routes(refusing subject: RefusalProbes.Subject, isFromMasterKey: Bool) -> EndpointSet {
+        func applies(_ variant: KeyVariant) -> Bool {
+            variant == subject.variant
+                || isFromMasterKey && !subject.variant.isMasterKey && variant.isMasterKey
+                    && variant.keyType == subject.variant.keyType
+        }
+        return EndpointSet(first: routes.count).subset { route in
+            endpoint(of: route).capabilities.contains { entry in
+                applies(entry.variant) && entry.refusals.contains { $0.capability == .use(subject.use) }
+            }
         }
     }
 
-    /// The same, without the HSMs that have since served such a call.
+    /// The same for a call with a master key or a key derived from it, without the HSMs that have since served one.
     package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?) -> EndpointSet {
         guard let use = operation.use, let variant else { return EndpointSet() }
         let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        return routes(refusing: subject).subset { !probes.serves(subject, on: endpoint(of: $0).name) }
+        return routes(refusing: subject, isFromMasterKey: true).subset {
+            !probes.serves(subject, on: endpoint(of: $0).name)
+        }
     }
 
     /// Leaves out the refusing routes, unless no other is active.

@@ -98,7 +98,7 @@ package struct Call: Sendable {
     ) {
         guard let use = operation.use, let variant else { return }
         let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        let refusing: EndpointSet = table.routes(refusing: subject)
+        let refusing: EndpointSet = table.routes(refusing: subject, isFromMasterKey: awaitsAll)
         let capable: EndpointSet = candidates.intersection(table.routes(offering: use.mechanism))
             .subtracting(refusing)
         guard !refusing.isEmpty, !capable.isEmpty else { return }
@@ -111,7 +111,7 @@ package struct Call: Sendable {
         if resumed.isEmpty, table.router.deviceCount(asked) == 1 {
             for route in table.router.ready(among: eligible)
             where !asked.contains(route)
-                && table.probes.claim(subject, on: table.endpoint(of: route).name, at: now)
+                && table.probes.isDue(subject, on: table.endpoint(of: route).name, at: now)
             {
                 asked = asked.union(eligible.intersection(table.router.device(at: route)))
             }

@@ -224,6 +224,7 @@ package struct CallEngine {
         return ReplyClassifier(
             kind: kind, check: check, retry: call.retry, failures: table.failureTables[route],
             hsm: table.routes[route].name.endpoint, isIncapable: call.incapable.contains(route),
+            isProbe: call.probe != nil,
             hasOtherMake: !table.routes(call.eligible, unlike: finished).isEmpty,
             isLimitedByMechanism: call.isLimitedByMechanism
         ).classify(delivery, localRejection: localRejection)
@@ -354,14 +355,14 @@ package struct CallEngine {
 
     private func noteProbe(_ subject: RefusalProbes.Subject, at now: Instant) {
         let served: EndpointSet = routing.vote.answers.reduce(EndpointSet()) {
-            $1.ballot.isResult ? $0.union($1.device) : $0
+            $1.ballot.isResult || $1.ballot.isStatedRejection ? $0.union($1.device) : $0
         }
-        // An HSM that has served stays awaited if it is merely busy, or if the request is invalid.
-        var refused: EndpointSet = call.ruledOut.intersection(tried)
-        if !served.isEmpty { refused = refused.union(refusals.refusing) }
-        for route in call.incapable.intersection(served.union(refused)) {
-            table.probes.note(
-                subject, on: table.endpoint(of: route).name, isServed: served.contains(route), at: now)
+        // If no HSM has served it, the request may be invalid.
+        guard !served.isEmpty else { return }
+        let refused: EndpointSet = refusals.refusing
+        for route in call.incapable.intersection(served.union(refused).union(tried)) {
+            let isServed: Bool? = served.contains(route) ? true : refused.contains(route) ? false : nil
+            table.probes.note(subject, on: table.endpoint(of: route).name, isServed: isServed, at: now)
         }
     }
 

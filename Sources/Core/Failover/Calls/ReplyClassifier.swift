@@ -109,6 +109,8 @@ struct ReplyClassifier {
     var hsm: String
     /// The HSM's capability record predicts a refusal, and that of another HSM does not.
     var isIncapable: Bool = false
+    /// The call tests that record. An HSM that rejects the input has then disproved it, and has a vote.
+    var isProbe: Bool = false
     /// An HSM of another make has not answered the call yet.
     var hasOtherMake: Bool = false
     /// See `Call.isLimitedByMechanism`.
@@ -150,7 +152,7 @@ struct ReplyClassifier {
             if reply.isPendingProof { return .pendingProof(error) }
             if reply.returnValue == CKR.USER_NOT_LOGGED_IN { return .loginMissing(.failure(failure), error) }
             if isIncapable, kind == .operation || kind == .streamBegin, reply.origin == .module,
-                failure.failureClass == .badRequest
+                failure.failureClass == .badRequest, !isProbe || !CKR.blamesInput(reply.returnValue)
             {
                 return .predictedRefusal(error)
             }
@@ -182,6 +184,8 @@ struct ReplyClassifier {
         case (.sessionKey, _)
         where retry.isSequential
             && (reply.isInferred || value == CKR.KEY_UNEXTRACTABLE || value == CKR.FUNCTION_NOT_SUPPORTED):
+            return .unsuitable(.unsuitable, error, .normal)
+        case (.sessionKey(_, becomesTokenKey: true), CKR.FUNCTION_NOT_SUPPORTED) where reply.origin == .module:
             return .unsuitable(.unsuitable, error, .normal)
         // This HSM cannot restore the key, for example because it was added later.
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):

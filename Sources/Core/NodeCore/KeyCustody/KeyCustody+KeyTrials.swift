@@ -214,13 +214,14 @@ extension KeyCustody {
         queueTrial(of: variant, .uses, on: name, concernsOnlyUses: true)
     }
 
-    /// Public keys are session objects on the HSMs, so the token host cannot name their pair.
+    /// Public keys and card keys are session objects on the HSMs, so the token host cannot name their token key.
     private func variants(behind refusal: RefusedCall) -> [KeyVariant] {
         if let operation = refusal.key { return catalog.keys[operation].map { [$0.variant] } ?? [] }
         guard let row = MechanismTable.row(refusal.mechanism) else { return [] }
         var variants: [KeyVariant] = []
         for key in catalog.keysInOrder where key.isInInventory {
-            guard let kind = key.application?.kind, kind.isPair, row.keys.allows(kind.keyType),
+            guard key.variant.isMasterKey || key.application?.kind?.isPair == true,
+                row.keys.allows(key.variant.keyType),
                 !variants.contains(key.variant)
             else { continue }
             variants.append(key.variant)

@@ -3,7 +3,7 @@ import PKCS11
 import SoftwareVault
 
 // Tries the usual mechanisms that an HSM lists for a key type, as an application would call them. Each direction is
-// tried even if the other is refused. GCM is left out, because vendors require different parameters for it.
+// tried even if the other is refused.
 
 /// The trials of the mechanisms of one key variant.
 final class UseTrials {
@@ -49,6 +49,7 @@ final class UseTrials {
             case .rsaPKCS: try tryRSACipher(row, nil)
             case .cipher, .paddedCipher:
                 if Self.ciphers.contains(where: row.name.hasSuffix) { try tryCipher(row) }
+            case .aead where row.type == CKM.AES_GCM: try tryGCM(row)
             case .derivation, .keyAgreement: try tryDerivation(row)
             default: break
             }
@@ -170,6 +171,35 @@ final class UseTrials {
             guard plaintext == data || !isOneKey || ciphertext == nil else {
                 throw KeyTrial.WrongResult(detail: "C_Decrypt does not reverse C_Encrypt")
             }
+        }
+    }
+
+    /// Vendors require different parameters, so only a refusal of the mechanism itself counts.
+    private func tryGCM(_ row: MechanismTable.Row) throws {
+        let mechanism: Mechanism = Mechanism(
+            MechanismType(UInt(row.type)),
+            structure: [
+                .pointer(Array(data.prefix(12))), .number(12), .number(96), .pointer([]), .number(0),
+                .number(128),
+            ])
+        func attempt(_ function: MechanismFlags, _ body: () throws(PKCS11Error) -> Void) throws {
+            try use(row, function) {
+                do throws(PKCS11Error) {
+                    try body()
+                } catch {
+                    if error.returnValue == .mechanismInvalid { throw error }
+                }
+            }
+        }
+        var ciphertext: [UInt8] = data
+        if let key = try key(for: CKA.ENCRYPT) {
+            try attempt(.encrypt) { () throws(PKCS11Error) in
+                ciphertext = try hsm.session.encrypt(data, with: key.object, using: mechanism)
+            }
+        }
+        guard let key = try key(for: CKA.DECRYPT) else { return }
+        try attempt(.decrypt) { () throws(PKCS11Error) in
+            _ = try hsm.session.decrypt(ciphertext, with: key.object, using: mechanism)
         }
     }
 

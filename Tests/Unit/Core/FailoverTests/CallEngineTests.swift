@@ -55,6 +55,7 @@ struct CallEngineTests {
     ) throws -> (outcome: Result<CallResult, CallError>, asked: [Int]) {
         var call = try Call(RouteRequirements(mechanism: CKM.AES_CMAC), in: table)
         (call.retry, call.check.rule) = (retry, rule)
+        if awaitsAll { call.check.valueForBadInput = CKR.SIGNATURE_INVALID }
         let signing = Operation.data(.sign, key: nil, WireMechanism(CKM.AES_CMAC), input: [], signature: [])
         var (now, asked, inFlight) = (Instant.origin + .seconds(100) + start, [Int](), [Int]())
         call.applyCapabilities(for: signing, .defaultMasterKey, awaitsAll: awaitsAll, in: table, at: now)
@@ -155,6 +156,14 @@ struct CallEngineTests {
         #expect(try call(after: 2_200, serving: 0, 1) == ([0, 1], true))
         #expect(try !call(after: 2_300, serving: 0).isConfirmed)
         #expect(try !call(after: 2_400, serving: 0).asked.contains(1))
+    }
+
+    @Test func aProbedHSMThatRejectsTheInputContradictsAResult() throws {
+        let table = try table([Self.record(), Self.record(signs: false), Self.record(signs: false)])
+        let (outcome, _) = try run(.freely, .compared, in: table, awaitsAll: true) {
+            $0 == 0 ? Self.success : Self.error($0 == 1 ? CKR.SIGNATURE_INVALID : CKR.MECHANISM_INVALID)
+        }
+        #expect(throws: CallError(.disagreement)) { try outcome.get() }
     }
 
     @Test func noProbeIsSentWhileTwoHSMsAreCapable() throws {

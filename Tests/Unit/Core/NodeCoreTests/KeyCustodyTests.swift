@@ -58,6 +58,8 @@ private struct Leader {
     var tokens: [EndpointName: [[UInt8]: UInt64]] = [:]
     /// The name of the requests that an endpoint refuses.
     var failing: [EndpointName: String] = [:]
+    /// What the trials find on every HSM.
+    var profile = EndpointProfile.full
     /// The keys that the token host of a large token has read. It reads only what it is asked to search for.
     var searched: [EndpointName: Set<[UInt8]>] = [:]
 
@@ -210,7 +212,7 @@ private struct Leader {
                 .examined(
                     ForeignKeyReport(algorithm: .aes256, keyCheckValue: checkValue, isExtractable: false)))
         case .hsm(.qualify):
-            var qualification = Qualification(profile: .full, usedTokenObjects: true)
+            var qualification = Qualification(profile: profile, usedTokenObjects: true)
             qualification.hashes = [.sha1]
             return .success(.hsm(.qualified(qualification)))
         case .hsm(.inventory(let query)):
@@ -280,7 +282,10 @@ private struct Leader {
         for name in Leader.names {
             try leader.commit(.hsm(.recordTrials(name, TrialResults(found, after: .full))))
         }
-        try leader.run(.seconds(601))
+        leader.profile = found.profile
+        // The retests of the loss are then more than ten minutes apart.
+        try leader.run(.seconds(1_700))
+        leader.profile = .full
         #expect(Leader.names.allSatisfy { leader.known.catalog.profile(of: $0).has(.noImport) })
         #expect(key(try leader.generate(1)) == nil)
         try leader.run(.seconds(1))

@@ -8,7 +8,7 @@ import Synchronization
 struct SessionTag: Sendable {
     /// All labels that the cluster chooses for itself begin with this.
     private static let prefix: [UInt8] = Array("HSMCluster".utf8)
-    /// The shortest limit among HSMs.
+    /// Short, because tokens limit the length of a label.
     private static let labelBytes: Int = 32
     /// Starts at random, because some HSMs need labels that are unique among all their clients.
     private static let counter: Atomic<UInt64> = Atomic(.random(in: 0 ... .max))

@@ -42,6 +42,18 @@ def test_api_calls_that_a_restriction_forbids_are_recorded(cluster):
 
 
 @pytest.mark.short
+@pytest.mark.cluster(prepare=Cluster.settle)
+def test_every_node_signs_with_a_key_that_has_just_been_generated(cluster):
+    for number in range(12):
+        label, node = f"new {number}", cluster.nodes[number % len(cluster.nodes)]
+        assert cluster.call("/v1/keys", {"label": label, "type": "p256"})[0] == 201
+        request = {"key": label, "mechanism": "ECDSA", "data": bytes(32).hex()}
+        status, answer = cluster.call("/v1/keys/sign", request, node=node)
+        assert status == 200, answer
+    assert cluster.call("/v1/keys/sign", request | {"key": "absent"})[1]["code"] == "key-unknown"
+
+
+@pytest.mark.short
 def test_a_wrapped_import_checks_and_names_the_wrapping_key(cluster):
     kek, value = os.urandom(32), os.urandom(32)
     (cluster.folder / "wrapped").write_bytes(aes_key_wrap(kek, value))

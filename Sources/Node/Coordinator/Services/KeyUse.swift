@@ -26,7 +26,7 @@ struct KeyUse: ServicePart {
     package func sign(
         _ request: SignData, within patience: Duration
     ) async throws(ManagementError) -> MadeSignature {
-        let view = try keyView()
+        let view = try await keyView(listing: request.key, that: .sign)
         let key = try key(request, that: .sign, in: view)
         let call: NodeCall = view.call(with: key, mechanism: request.mechanism.number, within: patience)
         let outcome = await handle.calls.perform(call, with: .listed(key, usedBy: request.caller)) {
@@ -41,8 +41,8 @@ struct KeyUse: ServicePart {
     package func verify(
         _ request: VerifySignature, within patience: Duration
     ) async throws(ManagementError) -> CheckedSignature {
-        let view = try keyView()
         let signed = request.signed
+        let view = try await keyView(listing: signed.key, that: .verify)
         let key = try key(signed, that: .verify, in: view)
         var call: NodeCall = view.call(with: key, mechanism: signed.mechanism.number, within: patience)
         call.otherValueForBadInput = CKR.SIGNATURE_LEN_RANGE
@@ -156,6 +156,17 @@ struct KeyUse: ServicePart {
             throw ManagementError(.notReady, detail: "This node is still starting.")
         }
         return view
+    }
+
+    /// The view follows the log at intervals, so a key counts as unknown only after this node has caught up.
+    private func keyView(listing label: String, that may: Directory.Key.Flags) async throws(ManagementError)
+        -> KeyView
+    {
+        let view: KeyView = try keyView()
+        guard view.keys(label, that: may).isEmpty else { return view }
+        if await !onLoop({ $0.lacksQuorum }) { _ = try await currentNode() }
+        await onLoop { $0.onLook?($0.snapshot, false) }
+        return try keyView()
     }
 
     private func key(

@@ -30,6 +30,9 @@ enum StorageKeyState {
 struct StorageKeyRequest {
     /// The endpoints at that time.
     var endpoints: Set<String> = []
+    /// The request that a client is polling. The policy names another as soon as this one has failed, so following the
+    /// policy would start one generation after another and never collect a refusal.
+    var awaited: (id: RequestID, until: HostInstant)?
     /// Why the cluster has not created the key, and when it is asked again.
     var rejection: (reason: String, until: HostInstant)?
 }
@@ -39,6 +42,8 @@ extension DataWorker {
     private static let saltBytes = 32
     /// How long after a rejection the cluster is not asked for the storage key again, unless its HSMs change.
     private static let storageKeyRetryMilliseconds: Int64 = 5_000
+    /// How long after a client's latest poll its request counts as awaited.
+    private static let storageKeyPollMilliseconds: Int64 = 1_000
 
     /// Asks the cluster to generate the storage key if there is none yet.
     func prepareStorageKey() throws -> StorageKeyState {
@@ -51,7 +56,10 @@ extension DataWorker {
             }
             return .pending
         }
-        guard let id = file.current.storageKeyRequest else { return .unavailable() }
+        guard var id = file.current.storageKeyRequest else { return .unavailable() }
+        if let awaited = service.storageKeyRequest.look({ $0.awaited }), HostInstant.now < awaited.until {
+            id = awaited.id
+        }
         let endpoints: Set<String> = Set(file.current.transportKeys.keys)
         if let rejection = service.storageKeyRequest.look({ $0.endpoints == endpoints ? $0.rejection : nil }),
             HostInstant.now < rejection.until
@@ -63,6 +71,8 @@ extension DataWorker {
             // The node recognizes the request by its ID and supplies the template.
             return .create([])
         }
+        let until: HostInstant = HostInstant.now.adding(milliseconds: Self.storageKeyPollMilliseconds)
+        service.storageKeyRequest.change { $0.awaited = outcome == .pending ? (id, until) : nil }
         // A refusal waits until it is collected, and may be from before an HSM was added.
         guard case .refused(let value, let cause) = outcome,
             service.storageKeyRequest.look({ $0.endpoints == endpoints })

@@ -166,3 +166,5 @@ def test_full_hsms_have_no_room_for_the_storage_key(new_cluster):
     for name in cluster.endpoints:
         cluster.order(name, "vendor full")
     assert connect(cluster).code("C_CreateObject", PRIVATE_DATA, Words()) == "CKR_DEVICE_MEMORY"
+    # One attempt for each token host that the provider asks.
+    assert cluster.read("node-1/log").count("cannot generate the storage key") <= len(cluster.endpoints)

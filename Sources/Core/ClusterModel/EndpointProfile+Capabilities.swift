@@ -66,6 +66,12 @@ extension EndpointProfile {
 
 extension KeyCapabilities {
     package var refusedUses: [MechanismUse] { refusals.compactMap { $0.capability.use } }
+
+    /// For the result of a trial that has not covered the uses.
+    package mutating func keepRefusedUses(of earlier: KeyCapabilities?) {
+        guard let earlier, earlier.revision == revision else { return }
+        refusals += earlier.refusals.filter { $0.capability.use != nil }
+    }
 }
 
 extension [KeyCapabilities] {

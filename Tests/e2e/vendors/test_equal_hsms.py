@@ -12,7 +12,7 @@ import pytest
 
 from e2e.makes.calls import compute
 from e2e.makes.scenario import ROTATION_SECONDS
-from e2e.support.commands import wait_for
+from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Mechanism, TokenError, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, Session, outcome
 from e2e.vendors.cms import attempt, await_storage_key, connect
@@ -101,9 +101,12 @@ def test_outdated_record_does_not_switch_result_checks_off(cluster, refusal):
         assert [use() for _ in range(5)] == [expected] * 5
         return cluster.calls("hsm-b").count(function) - before
 
+    def is_recorded():
+        attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
+        return any(requests() == 0 for _ in rounds(1))
+
     cluster.order("hsm-b", refusal)
-    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
-    wait_for("the record in the directory", lambda: requests() == 0)
+    wait_for("the record in the directory", is_recorded)
     cluster.order("hsm-b")
     # Longer than the interval of the probes, and shorter than that of the leader's trials.
     time.sleep(3)

@@ -140,10 +140,13 @@ extension KeyCustody {
         history.doubts += 1
         if trial.scope == .uses { history.usesTriedAt = moment.now }
         switch result {
-        case .success(.hsm(.triedKey(let entry, _))) where catalog.endpoints[name]?.fault == nil:
+        case .success(.hsm(.triedKey(var entry, _))) where catalog.endpoints[name]?.fault == nil:
             // Nodes can have different versions of the module.
             if entry.isDoubtful != true, entry.revision == trialRevision(of: name) { history.doubts = 0 }
-            if entry != catalog.profile(of: name).keys?.entry(for: variant) {
+            let earlier: KeyCapabilities? = catalog.profile(of: name).keys?.entry(for: variant)
+            // An operator's trial may have recorded some meanwhile.
+            if trial.scope == .replication { entry.keepRefusedUses(of: earlier) }
+            if entry != earlier {
                 proposeUpkeep("capabilities \(name)", .hsm(.recordCapabilities(name, [entry])))
             }
         case .success: break

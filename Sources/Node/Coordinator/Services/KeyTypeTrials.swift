@@ -130,9 +130,7 @@ final class KeyTypeTrials: Sendable {
         after earlier: KeyCapabilities?
     ) async {
         var entry: KeyCapabilities = entry
-        if request.scope == .replication, let earlier, earlier.revision == entry.revision {
-            entry.refusals += earlier.refusals.filter { $0.capability.use != nil }
-        }
+        if request.scope == .replication { entry.keepRefusedUses(of: earlier) }
         note(trials, of: entry.variant)
         if isMember, entry != earlier {
             // Without a quorum, or during an upgrade, the report is still correct.

@@ -121,6 +121,10 @@ extension EndpointBoard {
             call.pending = .fail(.allFailed(last: last))
             return .fail(.allFailed(last: last))
         }
+        return pauseBeforeRound(&call, at: now)
+    }
+
+    func pauseBeforeRound(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         let pause = RouterSettings.roundPauseNanoseconds << Int64(min(call.round, 2))
         call.beginRound()
         call.roundStartsAt = now.nanoseconds + pause
@@ -221,7 +225,7 @@ extension EndpointBoard {
         return Instant(nanoseconds: min(call.hedgeAt, call.deadline.nanoseconds))
     }
 
-    private func wait(_ call: RoutedCall, until: Int64) -> CallStep {
+    func wait(_ call: RoutedCall, until: Int64) -> CallStep {
         .wait(until: min(Instant(nanoseconds: until), call.deadline, call.patienceEnds ?? call.deadline))
     }
 

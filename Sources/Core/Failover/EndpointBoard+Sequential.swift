@@ -6,6 +6,7 @@ import ClusterModel
 extension EndpointBoard {
     func nextInSequence(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard !call.isWaiting else { return .wait(until: call.deadline) }
+        guard now.nanoseconds >= call.roundStartsAt else { return wait(call, until: call.roundStartsAt) }
         let candidates: EndpointSet = avoiding(
             call.crashes.devices, among: able(call).subtracting(call.failed))
         func rank(_ route: Int) -> (Int, Int) { (call.preferred.contains(route) ? 0 : 1, cost(of: route)) }
@@ -16,16 +17,29 @@ extension EndpointBoard {
         case .retry(let lost): route = route ?? lost
         case .nothing, .fail: break
         }
-        guard let route else {
-            return .fail(.allFailed(last: Classification(returnValue: nil, failureClass: .gone)))
-        }
+        guard let route else { return awaitConnection(&call, at: now) }
         let attempt: Attempt = Attempt(endpoint: route, sentAt: now, position: 0, isHedge: false)
         call.add(attempt)
         return pending == .reopen(route)
             ? .reopenAndSend(attempt, wakeAt: call.deadline) : .send(attempt, wakeAt: call.deadline)
     }
 
+    /// A change outlasts the loss of all connections for as long as any other call does.
+    private func awaitConnection(_ call: inout RoutedCall, at now: Instant) -> CallStep {
+        let since: Instant = call.disconnectedSince ?? now
+        guard call.retry == .underRequestID, !call.failed.isEmpty,
+            call.failed.subtracting(call.unanswered).isEmpty, now - since < settings.deadline
+        else { return .fail(.allFailed(last: Classification(returnValue: nil, failureClass: .gone))) }
+        call.disconnectedSince = since
+        return pauseBeforeRound(&call, at: now)
+    }
+
     func endInSequence(_ call: inout RoutedCall, on route: Int, _ outcome: AttemptOutcome) {
+        if outcome == .notDelivered || outcome == .lost {
+            call.unanswered.insert(route)
+        } else {
+            call.unanswered.remove(route)
+        }
         let mayRepeat: Bool = !call.failed.contains(route)
         call.failed.insert(route)
         switch outcome {

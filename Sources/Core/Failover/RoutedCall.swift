@@ -149,6 +149,10 @@ package struct RoutedCall: Sendable {
     var unsuitableFailure = CallFailure.unsuitable
     /// The routes on which a request has timed out, in any round.
     var timedOut = EndpointSet()
+    /// The routes on which the latest request of a sequential call was lost or not delivered.
+    var unanswered: EndpointSet = EndpointSet()
+    /// When that was first true of all routes.
+    var disconnectedSince: Instant?
     /// Whether routes that outlast this patience count as silent.
     var marksSilence = true
     var hedgeAt: Int64 = 0

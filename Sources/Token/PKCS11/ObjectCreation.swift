@@ -18,8 +18,6 @@ struct Creation {
     var shapes: [ObjectShape]
     /// The object whose attributes complete the template of a copy.
     var original: ObjectHandle?
-    /// The objects stand in for token objects in a trial, so they keep their labels.
-    var isSubstitute: Bool = false
 
     var kind: Kind { Kind(function: function, shape: shapes[0]) }
 
@@ -61,7 +59,6 @@ extension Session {
         where creation.templates[index][.token] == true && journal.substitutes(creation.templates[index]) {
             creation.templates[index][.token] = false
         }
-        creation.isSubstitute = creation.templates.contains(where: journal.substitutes)
         let made: [ObjectHandle] = try createAndConfirm(creation, call)
         for (object, template) in zip(made, creation.templates) { journal.note(object, template) }
         return made
@@ -103,7 +100,9 @@ extension Session {
         // Whether a copy can get another label depends on its original.
         let isCopy: Bool = creation.original != nil
         let acceptsTag: Bool? = isCopy ? nil : registry.acceptsTag(creation.kind)
-        guard acceptsTag != false, !creation.isSubstitute else { return try create(creation, tag: nil, call) }
+        // Objects that stand in for token objects in a trial keep their labels.
+        let isSubstitute: Bool = journal.map { creation.templates.contains(where: $0.substitutes) } ?? false
+        guard acceptsTag != false, !isSubstitute else { return try create(creation, tag: nil, call) }
         do {
             let made: [ObjectHandle] = try create(creation, tag: SessionTag(), call)
             if acceptsTag == nil { registry.noteTag(of: creation.kind, isAccepted: true) }

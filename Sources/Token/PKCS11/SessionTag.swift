@@ -32,12 +32,7 @@ struct SessionTag: Sendable {
     /// As much of the template's own label follows as fits, so that the HSM's log can still be understood.
     func applied(to template: Template) -> Template {
         let own: ArraySlice<UInt8> = (template[Self.label] ?? []).prefix(Self.labelBytes - bytes.count)
-        var tagged: Template = template
-        tagged[Self.label] = nil
-        // First, because SoftHSM rejects what follows CKA_MODIFIABLE false.
-        tagged.attributes.insert(
-            Template.Attribute(type: Self.label.type, bytes: bytes + own.prefix { $0 < 0x80 }), at: 0)
-        return tagged
+        return template.renamed(Template { $0[Self.label] = bytes + own.prefix { $0 < 0x80 } })
     }
 
     /// Whether the values have been read from another object. Only another label of the cluster proves that, because an

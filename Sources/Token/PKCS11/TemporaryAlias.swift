@@ -4,14 +4,20 @@ import Synchronization
 
 /// What the creator of a renamed session object reads in place of the attributes on the token.
 final class TemporaryAlias: Sendable {
-    /// Set if the token may have stored the object.
-    let name: TemporaryName?
-    /// Set for all other objects.
-    let tag: SessionTag?
+    private enum Mark {
+        /// The token may have stored the object.
+        case name(TemporaryName)
+        case tag(SessionTag)
+    }
+
+    private let mark: Mark
     private let shown: Mutex<Template>
 
+    var name: TemporaryName? { if case .name(let name) = mark { name } else { nil } }
+    var tag: SessionTag? { if case .tag(let tag) = mark { tag } else { nil } }
+
     init(_ name: TemporaryName, like original: TemporaryAlias?) {
-        (self.name, tag) = (name, nil)
+        mark = .name(name)
         var values: Template = Template { ($0[.token], $0[.id], $0[.label]) = (false, [], "") }
         original?.apply(to: &values)
         shown = Mutex(values)
@@ -19,7 +25,7 @@ final class TemporaryAlias: Sendable {
 
     /// - Parameter original: The object of which this is a copy.
     init(_ tag: SessionTag, like original: ObjectHandle?) {
-        (name, self.tag) = (nil, tag)
+        mark = .tag(tag)
         var values: Template = Template { $0[.label] = "" }
         if let original { values.replaceValues(from: original.identity) }
         original?.record?.alias?.apply(to: &values)
@@ -40,6 +46,13 @@ final class TemporaryAlias: Sendable {
 }
 
 extension Template {
+    /// The names come first, because SoftHSM rejects what follows CKA_MODIFIABLE false.
+    func renamed(_ names: Template) -> Template {
+        var renamed: Template = names
+        renamed.attributes += attributes.filter { own in !names.attributes.contains { $0.type == own.type } }
+        return renamed
+    }
+
     fileprivate mutating func replaceValues(from other: Template) {
         attributes = attributes.map { own in other.attributes.first { $0.type == own.type } ?? own }
     }

@@ -24,14 +24,12 @@ struct TemporaryName: Hashable, Sendable {
     }
 
     func applied(to template: Template, _ shape: ObjectShape) -> Template {
-        var named: Template = template
-        (named[.id], named[.label]) = (nil, nil)
-        let names: Template = Template {
-            $0[.label] = label
-            if shape.mayHave(AttributeKey<[UInt8]>.id.type) { $0[.id] = identifier }
-        }
-        // First, because SoftHSM rejects what follows CKA_MODIFIABLE false.
-        named.attributes.insert(contentsOf: names.attributes, at: 0)
-        return named
+        var unnamed: Template = template
+        unnamed[.id] = nil
+        return unnamed.renamed(
+            Template {
+                $0[.label] = label
+                if shape.mayHave(AttributeKey<[UInt8]>.id.type) { $0[.id] = identifier }
+            })
     }
 }

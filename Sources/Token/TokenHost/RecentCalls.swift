@@ -20,7 +20,7 @@ final class RecentCalls: Sendable {
         var lastError = CKR.OK
         /// Calls in progress that may rightly take minutes.
         var generations = 0
-        /// The mechanisms that the HSM has completed for this process. They are few, so hashing would cost more.
+        /// The mechanisms that the HSM has completed for this process.
         var completed: [UInt64] = []
         var creation: (failure: CreationFailure, at: Int64)?
     }

@@ -183,9 +183,8 @@ struct ReplyClassifier {
             return .unsuitable(.unsuitable, CallError(.missingKey), .normal)
         case (.sessionKey, _)
         where retry.isSequential
-            && (reply.isInferred || value == CKR.KEY_UNEXTRACTABLE || value == CKR.FUNCTION_NOT_SUPPORTED):
-            return .unsuitable(.unsuitable, error, .normal)
-        case (.sessionKey(_, becomesTokenKey: true), CKR.FUNCTION_NOT_SUPPORTED) where reply.origin == .module:
+            && (reply.isInferred || value == CKR.KEY_UNEXTRACTABLE || value == CKR.FUNCTION_NOT_SUPPORTED),
+            (.sessionKey(_, becomesTokenKey: true), CKR.FUNCTION_NOT_SUPPORTED) where reply.origin == .module:
             return .unsuitable(.unsuitable, error, .normal)
         // This HSM cannot restore the key, for example because it was added later.
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):

@@ -71,6 +71,7 @@ extension KeyCapabilities {
     package mutating func keepRefusedUses(of earlier: KeyCapabilities?) {
         guard let earlier, earlier.revision == revision else { return }
         refusals += earlier.refusals.filter { $0.capability.use != nil }
+        hasUntriedUses = earlier.hasUntriedUses
     }
 }
 

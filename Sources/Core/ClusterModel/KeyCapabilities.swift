@@ -26,6 +26,20 @@ package struct MechanismUse: Hashable, Sendable, Codable {
         self.function = function
         self.hash = hash
     }
+
+    /// False if no HSM is expected to allow it with such a key. The key type of a vendor's mechanism is unknown.
+    package func suits(secretKey variant: KeyVariant) -> Bool {
+        guard variant.kind?.isPair == false else { return false }
+        guard let row = MechanismTable.row(mechanism) else { return true }
+        let functions: UInt64 =
+            switch row.family.properties.functions {
+            case .mac: CKF.SIGN | CKF.VERIFY
+            case .encryption: CKF.ENCRYPT | CKF.DECRYPT | CKF.WRAP | CKF.UNWRAP
+            case .derivation: CKF.DERIVE
+            default: 0
+            }
+        return functions & function != 0 && row.keys.allows(variant.keyType)
+    }
 }
 
 /// The entry for one key variant in an HSM's capability record.
@@ -50,6 +64,8 @@ package struct KeyCapabilities: Hashable, Sendable, Codable {
     package var revision: String?
     /// Set if a refusal rests on an error that a faulty HSM also returns.
     package var isDoubtful: Bool?
+    /// Set if no trial has covered the uses, so that the lack of refusals says nothing about them.
+    package var hasUntriedUses: Bool?
     /// Measured with the default master key, which is tried on every HSM.
     package var defaults: TemplateDefaults?
     /// Measured with `defaults`.
@@ -79,6 +95,8 @@ package struct KeyTrialRequest: Hashable, Sendable, Codable {
     /// If set, the trial generates no key. It reports these results for replication, and tries the uses with an
     /// imported key.
     package var replication: KeyCapabilities?
+    /// Uses to try besides the usual ones. They include the recorded refusals, because the result replaces those.
+    package var uses: [MechanismUse]?
 
     package init(_ variant: KeyVariant, scope: Scope, usesTokenObjects: Bool, profile: EndpointProfile) {
         self.variant = variant
@@ -86,5 +104,6 @@ package struct KeyTrialRequest: Hashable, Sendable, Codable {
         self.usesTokenObjects = usesTokenObjects
         self.profile = profile
         self.profile.keys = nil
+        uses = profile.keys?.entry(for: variant)?.refusedUses
     }
 }

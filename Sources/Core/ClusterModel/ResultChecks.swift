@@ -72,9 +72,11 @@ package struct RefusedCall: Hashable, Sendable, Codable {
     package var mechanism: UInt64
     /// Nil for a session object, such as a public key.
     package var key: OperationID?
+    /// The CKF_ flag; nil from an earlier version.
+    package var function: UInt64?
 
-    package init(mechanism: UInt64, key: OperationID?) {
-        self.mechanism = mechanism
+    package init(_ use: MechanismUse, key: OperationID?) {
+        (mechanism, function) = (use.mechanism, use.function)
         self.key = key
     }
 }

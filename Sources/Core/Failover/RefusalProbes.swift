@@ -11,11 +11,6 @@ final class RefusalProbes: Sendable {
         var variant: KeyVariant
     }
 
-    private struct Key: Hashable {
-        var hsm: String
-        var subject: Subject
-    }
-
     private enum Observation: Equatable {
         case serves
         /// When the HSM has refused a probe, or the call has stopped waiting for it.
@@ -24,24 +19,27 @@ final class RefusalProbes: Sendable {
 
     static let interval: Duration = .seconds(2)
 
-    private let observations: Mutex<[Key: Observation]> = Mutex([:])
+    /// By the name of the HSM.
+    private let observations: Mutex<[Subject: [String: Observation]]> = Mutex([:])
 
-    /// Whether the HSM has served its latest such call, in spite of its record.
-    func serves(_ subject: Subject, on hsm: String) -> Bool {
-        observations.withLock { $0[Key(hsm: hsm, subject: subject)] == .serves }
+    /// The HSMs that have served their latest such call, in spite of their records.
+    func hsms(serving subject: Subject) -> [String] { hsms(subject) { $0 == .serves } }
+
+    /// The HSMs whose next probe is not due. A probe counts only once it has ended, because the calls that run beside
+    /// it would otherwise be unchecked.
+    func hsms(probedFor subject: Subject, justBefore now: Instant) -> [String] {
+        hsms(subject) { if case .probed(let time) = $0 { now - time < Self.interval } else { false } }
     }
 
-    /// True until a probe has ended, because the calls that run beside it would otherwise be unchecked.
-    func isDue(_ subject: Subject, on hsm: String, at now: Instant) -> Bool {
-        guard case .probed(let time)? = observations.withLock({ $0[Key(hsm: hsm, subject: subject)] }) else {
-            return true
-        }
-        return now - time >= Self.interval
+    private func hsms(_ subject: Subject, where isIncluded: (Observation) -> Bool) -> [String] {
+        observations.withLock { $0[subject] }?.compactMap { isIncluded($0.value) ? $0.key : nil } ?? []
     }
 
     /// - Parameter isServed: Nil if the HSM has not replied, which does not outweigh its result for another call.
     func note(_ subject: Subject, on hsm: String, isServed: Bool?, at now: Instant) {
-        let key: Key = Key(hsm: hsm, subject: subject)
-        observations.withLock { $0[key] = isServed ?? ($0[key] == .serves) ? .serves : .probed(now) }
+        observations.withLock { observations in
+            let serves: Bool = isServed ?? (observations[subject]?[hsm] == .serves)
+            observations[subject, default: [:]][hsm] = serves ? .serves : .probed(now)
+        }
     }
 }

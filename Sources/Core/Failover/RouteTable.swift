@@ -183,12 +183,15 @@ package final class RouteTable: Sendable {
     }
 
     /// The routes to HSMs that have refused such a call in trials.
-    /// - Parameter isFromMasterKey: Trials do not cover derived keys, so those of master keys of the same type apply.
+    /// - Parameter isFromMasterKey: Trials derive no keys. The entries of master keys of the same type then apply too,
+    ///   and for an unusual size those of all sizes.
     func routes(refusing subject: RefusalProbes.Subject, isFromMasterKey: Bool) -> EndpointSet {
+        let own: KeyVariant = subject.variant
         func applies(_ variant: KeyVariant) -> Bool {
-            variant == subject.variant
-                || isFromMasterKey && !subject.variant.isMasterKey && variant.isMasterKey
-                    && variant.keyType == subject.variant.keyType
+            variant == own
+                || isFromMasterKey && !own.isMasterKey && variant.keyType == own.keyType
+                    && (variant.isMasterKey
+                        || own.kind?.descriptor.variants.contains { $0.size == own.size } != true)
         }
         return EndpointSet(first: routes.count).subset { route in
             endpoint(of: route).capabilities.contains { entry in
@@ -201,9 +204,11 @@ package final class RouteTable: Sendable {
     package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?) -> EndpointSet {
         guard let use = operation.use, let variant else { return EndpointSet() }
         let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        return routes(refusing: subject, isFromMasterKey: true).subset {
-            !probes.serves(subject, on: endpoint(of: $0).name)
-        }
+        return routes(routes(refusing: subject, isFromMasterKey: true), stillRefusing: subject)
+    }
+
+    func routes(_ refusing: EndpointSet, stillRefusing subject: RefusalProbes.Subject) -> EndpointSet {
+        refusing.subtracting(routes(toHSMs: probes.hsms(serving: subject)))
     }
 
     /// Leaves out the refusing routes, unless no other is active.

@@ -39,7 +39,7 @@ extension Directory.Endpoint {
 
     /// HSMs whose trials disagree have different policies, so the refused uses are part of the make.
     fileprivate mutating func setMake(_ profile: EndpointProfile) {
-        make = profile.revision.map { FNV1a.hash(($0 + (profile.restrictions ?? []).joined()).utf8) } ?? 0
+        make = profile.revision.map { FNV1a.hash(($0 + (profile.policies ?? []).joined()).utf8) } ?? 0
         for entry in capabilities {
             for use in entry.refusedUses {
                 let refusal: String =
@@ -47,6 +47,13 @@ extension Directory.Endpoint {
                 make &+= FNV1a.hash(refusal.utf8)
             }
         }
+    }
+}
+
+extension EndpointProfile {
+    /// The restrictions that belong to the make. A token that is being emptied loses its transport key first.
+    fileprivate var policies: [String]? {
+        restrictions?.filter { $0 != HSMRestriction.noTransportKey.rawValue }
     }
 }
 
@@ -62,13 +69,13 @@ extension [Directory.Endpoint] {
             let isAwaited: Bool = profile.restrictions == nil && measured[position].service == .out
             let alike: [Int] = records.indices.filter {
                 records[$0].profile.revision == revision
-                    && (isAwaited || profile.restrictions == records[$0].profile.restrictions)
+                    && (isAwaited || profile.policies == records[$0].profile.policies)
             }
             guard let model: EndpointProfile = alike.first.map({ records[$0].profile }),
-                alike.allSatisfy({ records[$0].profile.restrictions ?? [] == model.restrictions ?? [] })
+                alike.allSatisfy({ records[$0].profile.policies ?? [] == model.policies ?? [] })
             else { continue }
             for entry in alike.flatMap({ measured[$0].capabilities })
-            where profile.keys?.entry(for: entry.variant) == nil
+            where profile.keys?.entry(for: entry.variant).map({ $0.hasUntriedUses == true }) != false
                 && self[position].capabilities.entry(for: entry.variant) == nil
             {
                 self[position].capabilities.append(entry)

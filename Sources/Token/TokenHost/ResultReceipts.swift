@@ -134,7 +134,7 @@ final class ResultReceipts: Sendable {
             // A trial must not reveal that the padding was invalid.
             !operation.removesPadding || value != CKR.ARGUMENTS_BAD
         else { return }
-        var call = RefusedCall(mechanism: use.mechanism, key: nil)
+        var call = RefusedCall(use, key: nil)
         if case .clusterKey(_, let key)? = operation.objects.first {
             call.key = KeyIdentity(bytes: key)?.operation
         }

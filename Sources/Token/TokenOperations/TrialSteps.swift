@@ -142,11 +142,13 @@ extension TokenOperator {
     }
 
     func deriveTemporaryKey(from key: ObjectHandle, _ cipher: KeyAlgorithm) throws {
+        try deriveTemporaryKey(from: key, using: cipher.derivation(data: [UInt8](repeating: 0, count: 16)))
+    }
+
+    func deriveTemporaryKey(from key: ObjectHandle, using mechanism: Mechanism) throws {
         var template = DerivedTemplate.unreadable(.aes)
         template[.valueLength] = 16
-        let derived = try session.deriveKey(
-            from: key, using: cipher.derivation(data: [UInt8](repeating: 0, count: 16)), template: template)
-        try session.destroyObject(derived)
+        try session.destroyObject(session.deriveKey(from: key, using: mechanism, template: template))
     }
 
     static func trialValue() -> [UInt8] {

@@ -54,6 +54,8 @@ static int is_refused(CK_MECHANISM_TYPE type, CK_FLAGS function) {
         || (enforces(NO_SHA512) && AMONG(type, CKM_SHA512_HMAC, CKM_SHA512_RSA_PKCS, CKM_SHA512_RSA_PKCS_PSS))
         || (enforces(NO_CMAC) && AMONG(type, CKM_AES_CMAC, CKM_DES3_CMAC))
         || (enforces(NO_GCM) && type == CKM_AES_GCM)
+        || (enforces(NO_CTR) && type == CKM_AES_CTR)
+        || (enforces(NO_CBC_DERIVE) && type == CKM_AES_CBC_ENCRYPT_DATA)
         || (enforces(NO_ECDH) && type == CKM_ECDH1_DERIVE)
         || (enforces(NO_DES_ENCRYPT) && function == CKF_ENCRYPT && is_des_mechanism(type))
         || (enforces(GENERATE_ONLY) && function == CKF_ENCRYPT && type != CKM_AES_CBC);

@@ -14,13 +14,13 @@ extension ParameterLayout {
     static let protocolVersion = Self(plain: 2...2)
 
     /// CK_MAC_GENERAL_PARAMS, CK_EXTRACT_PARAMS and the structures of RC2 and RC5 that have only numbers.
-    static func numbers(_ count: Int) -> Self {
+    package static func numbers(_ count: Int) -> Self {
         .structure(.packed, [Field](repeating: .number, count: count))
     }
     /// CK_RSA_PKCS_PSS_PARAMS, for which some tokens have defaults.
     static let pss = Self.structure(.packed, [.number, .number, .number], isOptional: true)
     /// CK_AES_CTR_PARAMS and CK_CAMELLIA_CTR_PARAMS.
-    static let counter = Self.structure(.packed, [.number, .inline(16)])
+    package static let counter = Self.structure(.packed, [.number, .inline(16)])
     /// CK_EDDSA_PARAMS.
     static let edDSA = Self.structure(.packed, [.byte, .length, .pointer(limit: 255)], isOptional: true)
     /// CK_SIGN_ADDITIONAL_CONTEXT.
@@ -35,13 +35,13 @@ extension ParameterLayout {
     static let rsaAESKeyWrap = Self.structure(.rsaAESKeyWrap, [.number, .structure(oaep.fields)])
 
     /// CK_GCM_PARAMS, which the first v2.40 headers had without the IV's length in bits. Some HSMs choose the IV.
-    static let gcm = Self(
+    package static let gcm = Self(
         fields: [.output, .length, .number, .pointer, .length, .number],
         variant: [.output, .length, .impliedBits, .pointer, .length, .number], encoding: .gcm)
     /// A 12-byte IV (v2.40) or CK_GCM_PARAMS (v3.0). The module receives the form that the application chose.
-    static let gmac = Self(fields: gcm.fields, variant: gcm.variant, encoding: .gcm, plain: 12...12)
+    package static let gmac = Self(fields: gcm.fields, variant: gcm.variant, encoding: .gcm, plain: 12...12)
     /// CK_CCM_PARAMS.
-    static let ccm = Self.structure(.ccm, [.number, .pointer, .length, .pointer, .length, .number])
+    package static let ccm = Self.structure(.ccm, [.number, .pointer, .length, .pointer, .length, .number])
     /// CK_CHACHA20_PARAMS.
     static let chaCha20 = Self.structure(.general, [.pointer, .bits, .pointer, .bits])
     /// CK_SALSA20_CHACHA20_POLY1305_PARAMS.
@@ -52,17 +52,19 @@ extension ParameterLayout {
     static let rc5CBC = Self.structure(.general, [.number, .number, .pointer, .length])
 
     /// CK_OBJECT_HANDLE.
-    static let key = Self.structure(.object, [.key])
+    package static let key = Self.structure(.object, [.key])
     /// CK_KEY_DERIVATION_STRING_DATA.
-    static let stringData = Self.structure(.stringData, [.pointer, .length])
+    package static let stringData = Self.structure(.stringData, [.pointer, .length])
     /// CK_AES_CBC_ENCRYPT_DATA_PARAMS and its equivalents for other ciphers.
-    static func cbcData(ivBytes: Int) -> Self { .structure(.cbcData, [.inline(ivBytes), .pointer, .length]) }
+    package static func cbcData(ivBytes: Int) -> Self {
+        .structure(.cbcData, [.inline(ivBytes), .pointer, .length])
+    }
     /// CK_ECDH1_DERIVE_PARAMS and CK_X9_42_DH1_DERIVE_PARAMS.
     static let keyAgreement = Self.structure(.ecdh, [.number, .length, .pointer, .length, .pointer])
     /// CK_ECDH_AES_KEY_WRAP_PARAMS.
     static let ecdhAESKeyWrap = Self.structure(.general, [.number, .number, .length, .pointer])
     /// CK_HKDF_PARAMS. The salt is a key if its type is CKF_HKDF_SALT_KEY.
-    static let hkdf = Self.structure(
+    package static let hkdf = Self.structure(
         .general,
         [
             .byte, .byte, .number, .number, .pointer, .length, .selectedKey(field: 3, value: 4), .pointer,
@@ -70,12 +72,12 @@ extension ParameterLayout {
         ])
 
     /// CK_SP800_108_KDF_PARAMS. Additional derived keys would be objects that no request has authorized.
-    static let counterKDF = Self.structure(
+    package static let counterKDF = Self.structure(
         .counterKDF, [.number, .length, prfData(iteration: counterFormat), .zero, .null])
-    static let doublePipelineKDF = Self.structure(
+    package static let doublePipelineKDF = Self.structure(
         .general, [.number, .length, prfData(iteration: []), .zero, .null])
     /// CK_SP800_108_FEEDBACK_KDF_PARAMS.
-    static let feedbackKDF = Self.structure(
+    package static let feedbackKDF = Self.structure(
         .general, [.number, .length, prfData(iteration: []), .length, .pointer, .zero, .null])
 
     /// CK_SP800_108_COUNTER_FORMAT.

@@ -105,14 +105,13 @@ package struct Call: Sendable {
         incapable = refusing
         preferred = preferred.intersection(capable).isEmpty ? capable : preferred.intersection(capable)
         guard awaitsAll else { return }
-        ruledOut = table.routes(ruledOutFor: operation, variant)
+        ruledOut = table.routes(refusing, stillRefusing: subject)
         var asked: EndpointSet = table.narrowing(eligible, without: ruledOut).union(resumed)
         // A multi-part operation cannot take up another HSM after its beginning.
         if resumed.isEmpty, table.router.deviceCount(asked) == 1 {
-            for route in table.router.ready(among: eligible)
-            where !asked.contains(route)
-                && table.probes.isDue(subject, on: table.endpoint(of: route).name, at: now)
-            {
+            let probed: EndpointSet = table.routes(
+                toHSMs: table.probes.hsms(probedFor: subject, justBefore: now))
+            for route in table.router.ready(among: eligible).subtracting(asked).subtracting(probed) {
                 asked = asked.union(eligible.intersection(table.router.device(at: route)))
             }
         }

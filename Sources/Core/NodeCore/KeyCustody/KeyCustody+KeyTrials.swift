@@ -22,16 +22,38 @@ struct KeyTrialState: Sendable {
         var skipsReplication: Bool
     }
 
+    struct VariantUse: Hashable, Sendable {
+        var variant: KeyVariant
+        var use: MechanismUse
+    }
+
     /// The first one is running if `startedAt` is set.
     var queue: [Trial] = []
     var startedAt: Instant?
     var history: [KeyVariant: History] = [:]
     var reviewAt: Instant?
+    /// The uses that calls have found refused, in the order of their reports, until their trial begins.
+    var untriedUses: [VariantUse] = []
+    /// When those trials began. Entries are dropped when the use may be tried again.
+    var triedUses: [VariantUse: Instant] = [:]
+
+    func untriedUses(of variant: KeyVariant) -> [MechanismUse] {
+        untriedUses.filter { $0.variant == variant }.map(\.use)
+    }
+
+    mutating func startTrial(at now: Instant) {
+        startedAt = now
+        guard let trial = queue.first, trial.scope == .uses else { return }
+        for use in untriedUses where use.variant == trial.variant { triedUses[use] = now }
+        untriedUses.removeAll { $0.variant == trial.variant }
+    }
 }
 
 extension KeyCustody {
     /// The shortest time between two trials of a variant that refused calls cause.
     private static let useTrialPause: Duration = .seconds(3_600)
+    /// The same if a refused use has not been tried in that time.
+    private static let newUsePause: Duration = .seconds(10)
     /// PKCS#11 does not announce a change of policy, so refusals are tried again after this time.
     static let refusalLifetime: Duration = .seconds(86_400)
     private static let queuedTrials: Int = 32
@@ -49,8 +71,9 @@ extension KeyCustody {
             guard let revision = trialRevision(of: name), !isTrying(name) else { continue }
             queueRenewals(on: name, revision: revision)
             guard let next = endpoints[name]?.keyTrials.queue.first else { continue }
-            endpoints[name]?.keyTrials.startedAt = moment.now
-            call(name, .hsm(.tryKey(request(for: next, on: name, revision: revision))), for: .tryKey(name))
+            let request: KeyTrialRequest = request(for: next, on: name, revision: revision)
+            endpoints[name]?.keyTrials.startTrial(at: moment.now)
+            call(name, .hsm(.tryKey(request)), for: .tryKey(name))
         }
     }
 
@@ -63,6 +86,12 @@ extension KeyCustody {
         let profile: EndpointProfile = catalog.profile(of: name)
         var request: KeyTrialRequest = KeyTrialRequest(
             trial.variant, scope: trial.scope, usesTokenObjects: false, profile: profile)
+        // Otherwise a new HSM would seem to differ from the others of its make.
+        let refused: [MechanismUse] = catalog.presentEndpoints.compactMap {
+            catalog.profile(of: $0).keys?.entry(for: trial.variant)
+        }.filter { $0.revision == revision }.flatMap(\.refusedUses)
+        let untried: [MechanismUse] = endpoints[name]?.keyTrials.untriedUses(of: trial.variant) ?? []
+        request.uses = (request.uses ?? []) + refused + untried
         guard trial.skipsReplication else { return request }
         var known: KeyCapabilities = KeyCapabilities(trial.variant)
         if let entry = profile.keys?.entry(for: trial.variant), !entry.replicationRefusals.isEmpty {
@@ -83,6 +112,9 @@ extension KeyCustody {
     private mutating func queueRenewals(on name: EndpointName, revision: String) {
         guard endpoints[name]?.keyTrials.reviewAt.map({ moment.now >= $0 }) != false else { return }
         endpoints[name, default: EndpointCare()].keyTrials.reviewAt = moment.now + .seconds(1)
+        for untried in endpoints[name]?.keyTrials.untriedUses ?? [] {
+            queueUseTrial(of: untried.variant, on: name)
+        }
         var entries: [KeyCapabilities] = catalog.profile(of: name).keys ?? []
         // The status predicts key creation for this variant.
         if entries.entry(for: .defaultMasterKey) == nil { entries.append(KeyCapabilities(.defaultMasterKey)) }
@@ -196,23 +228,53 @@ extension KeyCustody {
     mutating func take(_ refusal: RefusedCall, from name: EndpointName) {
         // With one HSM there is no route to choose.
         guard catalog.presentEndpoints.count > 1 else { return }
+        // Routing compares the results of HSMs with the same firmware, so all of them need the trial.
+        let others: [EndpointName] = known.allEndpointNames.filter {
+            $0 != name && trialRevision(of: $0) == trialRevision(of: name)
+        }
         for variant in variants(behind: refusal) {
+            let isNew: Bool = noteUntried(refusal, variant, on: name)
             queueUseTrial(of: variant, on: name)
-            // Routing compares the results of HSMs with the same firmware, so all of them need the trial.
-            for other in known.allEndpointNames
-            where other != name && trialRevision(of: other) == trialRevision(of: name)
-                && (catalog.profile(of: other).keys?.entry(for: variant) == nil
-                    || endpoints[other]?.keyTrials.history[variant]?.usesTriedAt == nil)
+            for other in others
+            where isNew && noteUntried(refusal, variant, on: other)
+                || catalog.profile(of: other).keys?.entry(for: variant) == nil
+                || endpoints[other]?.keyTrials.history[variant]?.usesTriedAt == nil
             {
                 queueUseTrial(of: variant, on: other)
             }
         }
     }
 
+    /// Has the next trial cover the use, which may not be among the usual ones. False if that is unnecessary.
+    private mutating func noteUntried(_ refusal: RefusedCall, _ variant: KeyVariant, on name: EndpointName)
+        -> Bool
+    {
+        let use: MechanismUse = MechanismUse(refusal.mechanism, refusal.function ?? 0)
+        // A made-up value for a vendor's parameter could crash its module.
+        let layout: ParameterLayout? =
+            VendorMechanism.definition(of: use.mechanism, declared: catalog.declaredMechanisms)?
+            .parameterLayout
+        guard refusal.function != nil, use.suits(secretKey: variant), layout?.isOptional != false,
+            trialRevision(of: name) != nil, catalog.profile(of: name).allows(.use(use), variant)
+        else { return false }
+        var state: KeyTrialState = endpoints[name]?.keyTrials ?? KeyTrialState()
+        state.triedUses = state.triedUses.filter { moment.now - $0.value < Self.useTrialPause }
+        let untried: KeyTrialState.VariantUse = KeyTrialState.VariantUse(variant: variant, use: use)
+        guard state.triedUses[untried] == nil, !state.untriedUses.contains(untried),
+            state.untriedUses.count < Self.queuedTrials
+        else { return false }
+        state.untriedUses.append(untried)
+        endpoints[name, default: EndpointCare()].keyTrials = state
+        return true
+    }
+
     private mutating func queueUseTrial(of variant: KeyVariant, on name: EndpointName) {
-        let triedAt: Instant? = endpoints[name]?.keyTrials.history[variant]?.usesTriedAt
+        let state: KeyTrialState? = endpoints[name]?.keyTrials
+        let history: KeyTrialState.History? = state?.history[variant]
+        let isUrgent: Bool = state?.untriedUses(of: variant).isEmpty == false && history?.doubts ?? 0 == 0
+        let pause: Duration = isUrgent ? Self.newUsePause : Self.useTrialPause
         guard !avoidsGeneration(of: variant) || catalog.profile(of: name).allows(.import, variant),
-            triedAt.map({ moment.now - $0 >= Self.useTrialPause }) != false
+            history?.usesTriedAt.map({ moment.now - $0 >= pause }) != false
         else { return }
         queueTrial(of: variant, .uses, on: name, concernsOnlyUses: true)
     }
@@ -221,15 +283,23 @@ extension KeyCustody {
     private func variants(behind refusal: RefusedCall) -> [KeyVariant] {
         if let operation = refusal.key { return catalog.keys[operation].map { [$0.variant] } ?? [] }
         guard let row = MechanismTable.row(refusal.mechanism) else { return [] }
-        var variants: [KeyVariant] = []
+        var (variants, hasMasterKey): ([KeyVariant], Bool) = ([], false)
         for key in catalog.keysInOrder where key.isInInventory {
-            guard key.variant.isMasterKey || key.application?.kind?.isPair == true,
-                row.keys.allows(key.variant.keyType),
-                !variants.contains(key.variant)
+            let variant: KeyVariant = key.variant
+            if variant.isMasterKey { hasMasterKey = true }
+            guard variant.isMasterKey || key.application?.kind?.isPair == true,
+                row.keys.allows(variant.keyType),
+                !variants.contains(variant)
             else { continue }
-            variants.append(key.variant)
+            variants.append(variant)
         }
+        guard hasMasterKey else { return variants }
+        // A card key can be of another type than its master key.
         return variants
+            + KeyVariant.standard.filter { variant in
+                !variant.isMasterKey && variant.kind?.isPair == false && row.keys.allows(variant.keyType)
+                    && !variants.contains { $0.keyType == variant.keyType }
+            }
     }
 }
 

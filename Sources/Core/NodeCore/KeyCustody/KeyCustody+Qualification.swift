@@ -133,7 +133,7 @@ extension KeyCustody {
             failure.function?.hasPrefix($0) == true
         }
         guard isProof, let use = key.application?.proofUse else { return question(key.variant, on: name) }
-        take(RefusedCall(mechanism: use.mechanism, key: operation), from: name)
+        take(RefusedCall(use, key: operation), from: name)
     }
 
     /// Why the policies of the usable HSMs rule a new key out.

@@ -44,6 +44,7 @@ final class KeyTrial {
             request.usesTokenObjects && !request.profile.has(.noDestroy)
             && !request.profile.has(.invalidation)
         result = request.replication ?? KeyCapabilities(request.variant)
+        result.hasUntriedUses = true
         objects = TrialObjects(hsm, usesTokenObjects: usesTokenObjects)
     }
 
@@ -54,7 +55,10 @@ final class KeyTrial {
             if request.scope == .cleanup {
                 noteCrash()
             } else if let key = try tryReplication() {
-                if request.scope != .replication { try UseTrials(self, listed: listed, key).run() }
+                if request.scope != .replication {
+                    try UseTrials(self, listed: listed, key).run()
+                    result.hasUntriedUses = nil
+                }
                 if request.scope == .all { try tryManagement(of: key) }
                 try tryRemoval(of: key)
             }

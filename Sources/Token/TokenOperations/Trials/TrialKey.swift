@@ -21,7 +21,7 @@ struct TrialKey {
     ]
     private static let useNames: [UInt64: String] = [
         CKA.SIGN: "sign", CKA.ENCRYPT: "encrypt", CKA.DECRYPT: "decrypt", CKA.UNWRAP: "unwrap",
-        CKA.DERIVE: "derive",
+        CKA.DERIVE: "derive", CKA.WRAP: "wrap",
     ]
 
     /// Tells the trials of one variant apart.

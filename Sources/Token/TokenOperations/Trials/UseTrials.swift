@@ -2,8 +2,8 @@ import ClusterModel
 import PKCS11
 import SoftwareVault
 
-// Tries the usual mechanisms that an HSM lists for a key type, as an application would call them. Each direction is
-// tried even if the other is refused.
+// Tries the usual mechanisms that an HSM lists for a key type, as an application would call them, and any other that it
+// has refused in service. Each direction is tried even if the other is refused.
 
 /// The trials of the mechanisms of one key variant.
 final class UseTrials {
@@ -15,10 +15,25 @@ final class UseTrials {
         (.sha1, 1, 20), (.sha224, 5, 28), (.sha256, 2, 32), (.sha384, 3, 48), (.sha512, 4, 64),
     ]
     private static let ciphers: [String] = ["_ECB", "_CBC", "_CBC_PAD"]
+    private static let usualSamples: [MechanismUse] = [CKF.ENCRYPT, CKF.DECRYPT].map {
+        MechanismUse(CKM.AES_GCM, $0)
+    }
+    /// The attribute with which a secret key is created for each function.
+    private static let attributes: [UInt64: UInt64] = [
+        CKF.ENCRYPT: CKA.ENCRYPT, CKF.DECRYPT: CKA.DECRYPT, CKF.SIGN: CKA.SIGN, CKF.VERIFY: CKA.SIGN,
+        CKF.WRAP: CKA.WRAP, CKF.UNWRAP: CKA.UNWRAP, CKF.DERIVE: CKA.DERIVE,
+    ]
+    private static let explicitRefusals: Set<UInt64> = [
+        CKR.MECHANISM_INVALID, CKR.FUNCTION_NOT_SUPPORTED, CKR.KEY_FUNCTION_NOT_PERMITTED,
+        CKR.KEY_TYPE_INCONSISTENT, CKR.WRAPPING_KEY_TYPE_INCONSISTENT, CKR.UNWRAPPING_KEY_TYPE_INCONSISTENT,
+    ]
 
     private let trial: KeyTrial
     private let hsm: TokenOperator
     private let rows: [MechanismTable.Row]
+    /// The uses to try with a sample parameter, unless they have a trial of their own.
+    private let samples: [MechanismUse]
+    private var tried: Set<MechanismUse> = []
     private let first: TrialKey
     private let data: [UInt8] = TokenOperator.trialValue()
     /// By the CKA_ number of a use; nil where the HSM creates no such key. Both last for this run.
@@ -31,6 +46,9 @@ final class UseTrials {
         hsm = trial.hsm
         rows = MechanismTable.rows.filter {
             $0.keys.allows(trial.kind.keyType) && listed.contains(MechanismType(UInt($0.type)))
+        }
+        samples = (Self.usualSamples + (trial.request.uses ?? [])).filter {
+            $0.suits(secretKey: trial.request.variant) && listed.contains(MechanismType(UInt($0.mechanism)))
         }
     }
 
@@ -49,11 +67,11 @@ final class UseTrials {
             case .rsaPKCS: try tryRSACipher(row, nil)
             case .cipher, .paddedCipher:
                 if Self.ciphers.contains(where: row.name.hasSuffix) { try tryCipher(row) }
-            case .aead where row.type == CKM.AES_GCM: try tryGCM(row)
             case .derivation, .keyAgreement: try tryDerivation(row)
             default: break
             }
         }
+        for use in samples where !tried.contains(use) { try trySample(of: use) }
         for key in keys.values where key?.description.identity != first.identity {
             trial.discard(key?.description)
         }
@@ -121,12 +139,8 @@ final class UseTrials {
             try hsm.session.destroyObject(
                 hsm.unwrapOneTimeKey(ciphertext, with: key.object, using: mechanism))
         }
-        guard let publicKey = try publicKey(of: key, for: CKA.WRAP),
-            let secret = try hsm.unlessRejected({
-                try hsm.generateKey(.aesKeyGeneration, WrappingKeyTemplate.source)
-            })
-        else { return }
-        try hsm.withTemporary(secret) { secret in
+        guard let publicKey = try publicKey(of: key, for: CKA.WRAP) else { return }
+        try withKeyToWrap { secret in
             try use(row, .wrap, hash) {
                 _ = try hsm.session.wrapKey(secret, under: publicKey, using: mechanism)
             }
@@ -174,33 +188,52 @@ final class UseTrials {
         }
     }
 
-    /// Vendors require different parameters, so only a refusal of the mechanism itself counts.
-    private func tryGCM(_ row: MechanismTable.Row) throws {
-        let mechanism: Mechanism = Mechanism(
-            MechanismType(UInt(row.type)),
-            structure: [
-                .pointer(Array(data.prefix(12))), .number(12), .number(96), .pointer([]), .number(0),
-                .number(128),
-            ])
-        func attempt(_ function: MechanismFlags, _ body: () throws(PKCS11Error) -> Void) throws {
-            try use(row, function) {
-                do throws(PKCS11Error) {
+    /// Vendors differ in the parameters and templates that they accept, so only a refusal of the use itself counts.
+    private func trySample(of sample: MechanismUse) throws {
+        guard let attribute = Self.attributes[sample.function], let key = try key(for: attribute)?.object,
+            let mechanism = Mechanism(
+                sampleOf: sample.mechanism, data: data, key: key, keyType: trial.kind.keyType)
+        else { return }
+        func attempt(hasValidInput: Bool = true, _ body: () throws -> Void) throws {
+            try use(sample, hasValidInput: hasValidInput) {
+                do {
                     try body()
-                } catch {
-                    if error.returnValue == .mechanismInvalid { throw error }
+                } catch let error as PKCS11Error
+                    where !Self.explicitRefusals.contains(UInt64(error.returnValue.rawValue))
+                    && ErrorEvidence(EndpointFailure(error, during: "")) != .transient
+                {
+                    return
                 }
             }
         }
-        var ciphertext: [UInt8] = data
-        if let key = try key(for: CKA.ENCRYPT) {
-            try attempt(.encrypt) { () throws(PKCS11Error) in
-                ciphertext = try hsm.session.encrypt(data, with: key.object, using: mechanism)
+        switch sample.function {
+        case CKF.ENCRYPT: try attempt { _ = try hsm.session.encrypt(data, with: key, using: mechanism) }
+        case CKF.SIGN: try attempt { _ = try hsm.session.sign(data, with: key, using: mechanism) }
+        case CKF.DERIVE: try attempt { try hsm.deriveTemporaryKey(from: key, using: mechanism) }
+        case CKF.WRAP:
+            try withKeyToWrap { secret in
+                try attempt { _ = try hsm.session.wrapKey(secret, under: key, using: mechanism) }
+            }
+        case CKF.DECRYPT:
+            try attempt(hasValidInput: false) {
+                _ = try hsm.session.decrypt(data, with: key, using: mechanism)
+            }
+        case CKF.VERIFY:
+            try attempt(hasValidInput: false) {
+                try hsm.session.checkSignature(data, of: data, with: key, using: mechanism)
+            }
+        default:
+            try attempt(hasValidInput: false) {
+                try hsm.session.destroyObject(hsm.unwrapOneTimeKey(data, with: key, using: mechanism))
             }
         }
-        guard let key = try key(for: CKA.DECRYPT) else { return }
-        try attempt(.decrypt) { () throws(PKCS11Error) in
-            _ = try hsm.session.decrypt(ciphertext, with: key.object, using: mechanism)
+    }
+
+    private func withKeyToWrap(_ body: (ObjectHandle) throws -> Void) throws {
+        let secret: ObjectHandle? = try hsm.unlessRejected {
+            try hsm.generateKey(.aesKeyGeneration, WrappingKeyTemplate.source)
         }
+        if let secret { try hsm.withTemporary(secret, body) }
     }
 
     private func tryDerivation(_ row: MechanismTable.Row) throws {
@@ -215,14 +248,20 @@ final class UseTrials {
         }
     }
 
-    /// - Parameter hasValidInput: If false, the call is expected to fail, and only an early or explicit refusal counts.
     private func use(
         _ row: MechanismTable.Row, _ function: MechanismFlags, _ hash: Hash? = nil,
         hasValidInput: Bool = true,
         _ body: () throws -> Void
     ) throws {
-        let use: MechanismUse = MechanismUse(
-            row.type, UInt64(function.rawValue), hash: hash.flatMap { MechanismTable.digest($0.function) })
+        let digest: UInt64? = hash.flatMap { MechanismTable.digest($0.function) }
+        try use(
+            MechanismUse(row.type, UInt64(function.rawValue), hash: digest), hasValidInput: hasValidInput,
+            body)
+    }
+
+    /// - Parameter hasValidInput: If false, the call is expected to fail, and only an early or explicit refusal counts.
+    private func use(_ use: MechanismUse, hasValidInput: Bool, _ body: () throws -> Void) throws {
+        tried.insert(use)
         try trial.step(use.reportName) {
             do {
                 try Self.repeatingRefusals(body)
@@ -257,7 +296,9 @@ final class UseTrials {
         if let known = keys[use] { return known }
         let all: [UInt64] = trial.kind.descriptor.proof.uses
         var key: TrialKey? = first.uses.contains(use) ? first : nil
-        if key == nil, keys.keys.allSatisfy(first.uses.contains) { key = try trial.obtainKey(all) }
+        if key == nil, all.contains(use), keys.keys.allSatisfy(first.uses.contains) {
+            key = try trial.obtainKey(all)
+        }
         // A master key needs the use with which it is proved.
         if key == nil { key = try trial.obtainKey((first.variant.isMasterKey ? first.uses : []) + [use]) }
         // The HSM may refuse this use itself, so another one must prove the key.

@@ -111,6 +111,16 @@ struct CallEngineTests {
         return record
     }
 
+    @Test(arguments: [12, .max]) func changeOutlastsABriefLossOfAllConnections(failures: Int) throws {
+        var count = 0
+        let (outcome, asked) = try run(.underRequestID) { _ in
+            count += 1
+            return count > failures ? Self.success : count < 3 ? .lost : .notDelivered(isBusy: false)
+        }
+        #expect(((try? outcome.get()) != nil) == (failures == 12))
+        #expect(asked.count < 500)
+    }
+
     @Test(
         arguments: [
             CKR.MECHANISM_PARAM_INVALID, CKR.ARGUMENTS_BAD, CKR.KEY_SIZE_RANGE, CKR.CURVE_NOT_SUPPORTED,
@@ -276,6 +286,10 @@ struct CallEngineTests {
         #expect(presumed((profile([unrelated]), nil)) == [true, true])
         #expect(presumed((unmeasured, "usual")) == [true, true])
         #expect(presumed((profile([Self.record(make: "usual")]), "usual")) == [false, false])
+        var untried = Self.record(make: "usual")
+        untried.hasUntriedUses = true
+        #expect(presumed((profile([untried]), "usual")) == [true, true])
+        #expect(presumed((profile(nil, restrictions: ["no-transport-key"]), "usual")) == [true, true])
         #expect(presumed(refusing) == [true, true])
         #expect(presumed((strict, "usual")) == [false, false])
         #expect(presumed((unmeasured, "other")) == [false, false])

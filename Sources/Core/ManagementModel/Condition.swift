@@ -29,6 +29,7 @@ package struct Condition: Hashable, Sendable, Codable {
         case keyCreationBlocked = "key-creation-blocked"
         case keyCreationLimited = "key-creation-limited"
         case keysUnsupported = "keys-unsupported"
+        case usesRefused = "uses-refused"
         case replicasMissing = "replicas-missing"
         case replicaDamaged = "replica-damaged"
         case verificationOverdue = "verification-overdue"

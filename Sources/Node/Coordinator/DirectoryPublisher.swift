@@ -292,14 +292,10 @@ extension DirectoryPublisher {
                 endpoints.map { listed(by: $0.name) ?? (inService.contains($0.name) ? nil : []) }),
             keys: [])
         for (position, name) in names.enumerated() {
-            directory.endpoints[position].setCapabilities(
-                node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
-                sharesWraps: node.catalog.sharesWrapsWithExporters(name))
             directory.endpoints[position].combinesKeys =
                 listed(by: name)?.contains { $0.flags & (CKF.WRAP | CKF.UNWRAP | CKF.DERIVE) != 0 } ?? true
         }
-        directory.endpoints.presumeCapabilities(
-            from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
+        directory.endpoints.setCapabilities(of: names, from: node)
         directory.resultChecks = configuration.resultChecks
         directory.vendorMechanisms = offered.definitions
         return directory
@@ -388,5 +384,17 @@ extension DirectoryPublisher {
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identifier) }
             })
+    }
+}
+
+extension [Directory.Endpoint] {
+    /// - Parameter names: Those of the endpoints, in the same order.
+    mutating func setCapabilities(of names: [EndpointName], from node: Node) {
+        for (position, name) in names.enumerated() {
+            self[position].setCapabilities(
+                node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
+                sharesWraps: node.catalog.sharesWrapsWithExporters(name))
+        }
+        presumeCapabilities(from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
     }
 }

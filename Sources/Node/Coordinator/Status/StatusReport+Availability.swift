@@ -36,6 +36,11 @@ extension StatusReport {
         if proven.keyUse != model.keyUse { use = untested }
         if let doubt = doubtAboutCreation(checked, proven, &list) { creation = doubt }
         var next = proven.keyUse == model.keyUse ? proven.nextFailure : untested
+        let refusals = RefusedUseReport(node) {
+            Set(keysInUse.map { RefusedUseReport.Keys(variant: $0.variant, group: group(of: $0)) })
+        }
+        refusals.addConditions(to: &list)
+        refusals.qualify(&use, &next, usable: model.usable)
         guard mayBeCutOff(model) else {
             return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)
         }

@@ -1,0 +1,121 @@
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+import OperationWire
+
+// What the status says about the uses that some HSMs with a key refuse. The cluster does not know whether applications
+// need them, so they qualify an answer without changing its state, and raise no alert.
+
+struct RefusedUseReport {
+    /// The keys of one variant that have the same HSMs.
+    struct Keys: Hashable {
+        var variant: KeyVariant
+        var group: ServiceModel.KeyGroup
+    }
+
+    /// The uses of such keys that the same HSMs refuse.
+    private struct Limit {
+        var keys: Keys
+        var refusing: [EndpointName]
+        var capable: [EndpointName]
+        var uses: [MechanismUse]
+
+        var calls: String {
+            let names: [String] = uses.prefix(RefusedUseReport.namedUses).map(\.reportName)
+            let rest: Int = uses.count - names.count
+            return "calls with \(keys.variant.name) keys that " + names.listed(with: "or")
+                + (rest > 0 ? " (and \(rest) more)" : "")
+        }
+    }
+
+    private static let namedUses: Int = 3
+    private var limits: [Limit] = []
+
+    /// - Parameter keys: Called only if the HSMs differ.
+    init(_ node: Node, keys: () -> Set<Keys>) {
+        let names: [EndpointName] = node.catalog.presentEndpoints
+        var endpoints: [Directory.Endpoint] = names.map {
+            Directory.Endpoint(
+                name: $0.rawValue, service: node.catalog.endpointsInService.contains($0) ? .inService : .out,
+                socketPath: "")
+        }
+        endpoints.setCapabilities(of: names, from: node)
+        guard Set(endpoints.map(\.make)).count > 1, endpoints.contains(where: { !$0.capabilities.isEmpty })
+        else {
+            return
+        }
+        for keys in keys() {
+            var refusing: [MechanismUse: [EndpointName]] = [:]
+            for (name, endpoint) in zip(names, endpoints) where keys.group.holders.contains(name) {
+                for use in endpoint.capabilities.entry(for: keys.variant)?.refusedUses ?? [] {
+                    refusing[use, default: []].append(name)
+                }
+            }
+            for (use, refusing) in refusing.sorted(by: { $0.key.reportName < $1.key.reportName }) {
+                let capable: [EndpointName] = keys.group.holders.filter { name in
+                    !refusing.contains(name)
+                        && node.mechanisms(of: name)?.contains { $0.type == use.mechanism } != false
+                }
+                if !capable.isEmpty {
+                    add(Limit(keys: keys, refusing: refusing, capable: capable, uses: [use]))
+                }
+            }
+        }
+        // Master keys first, because the answers name only one limit.
+        limits.sort {
+            ($0.keys.variant.isMasterKey ? 0 : 1, $0.calls) < ($1.keys.variant.isMasterKey ? 0 : 1, $1.calls)
+        }
+    }
+
+    private mutating func add(_ limit: Limit) {
+        let same: Int? = limits.firstIndex {
+            $0.keys == limit.keys && $0.refusing == limit.refusing && $0.capable == limit.capable
+        }
+        if let same { limits[same].uses += limit.uses } else { limits.append(limit) }
+    }
+
+    func addConditions(to list: inout ConditionList) {
+        for limit in limits {
+            let effect: String =
+                limit.capable.count < limit.keys.group.needed
+                ? "they fail, because resultChecks.masterKeys requires a second HSM"
+                : limit.capable.count == 1 && limit.keys.variant.isMasterKey
+                    ? "only \(limit.capable[0]) serves them, so their results are unchecked"
+                    : "they go to \(limit.capable.listed())"
+            list.add(
+                .usesRefused, .info,
+                cause: "\(limit.refusing.listed()) \(limit.refusing.count == 1 ? "refuses" : "refuse") "
+                    + "\(limit.calls); \(effect)",
+                remedy: "if applications need them, allow them there or add another HSM; "
+                    + "'hsmcluster endpoints qualify \(limit.refusing[0])' tries them again",
+                affected: limit.refusing.map(AffectedItem.endpoint))
+        }
+    }
+
+    /// Names the calls that fail although their keys can be used, and those that the loss of one HSM would stop.
+    func qualify(
+        _ use: inout AvailabilityAnswer, _ nextFailure: inout AvailabilityAnswer, usable: [EndpointName]
+    ) {
+        var (failing, atRisk): ([String], [String]) = ([], [])
+        for limit in limits {
+            let (working, needed): ([EndpointName], Int) = (
+                limit.capable.filter(usable.contains), limit.keys.group.needed
+            )
+            let holders: Int = limit.keys.group.holders.count(where: usable.contains)
+            if working.count < needed, holders >= needed {
+                failing.append("too few working HSMs allow \(limit.calls)")
+            } else if working.count == needed, holders > needed {
+                atRisk.append("losing \(working.listed(with: "or")) would stop \(limit.calls)")
+            }
+        }
+        use.detail += Self.exceptions(failing)
+        nextFailure.detail += Self.exceptions(atRisk)
+    }
+
+    private static func exceptions(_ clauses: [String]) -> String {
+        guard let first = clauses.first else { return "" }
+        return " However, \(first)."
+            + (Set(clauses).count > 1 ? " The conditions name further such calls." : "")
+    }
+}

@@ -48,8 +48,9 @@ final class TemporaryAlias: Sendable {
 extension Template {
     /// The names come first, because SoftHSM rejects what follows CKA_MODIFIABLE false.
     func renamed(_ names: Template) -> Template {
-        var renamed: Template = names
-        renamed.attributes += attributes.filter { own in !names.attributes.contains { $0.type == own.type } }
+        var renamed: Template = self
+        renamed.attributes.removeAll { own in names.attributes.contains { $0.type == own.type } }
+        renamed.attributes.insert(contentsOf: names.attributes, at: 0)
         return renamed
     }
 

@@ -3,10 +3,11 @@
 import hashlib
 import hmac
 import multiprocessing
+import queue
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 
 import pytest
@@ -186,6 +187,38 @@ def test_a_paused_application_gets_no_error(cluster, pauses, loses_links):
         for child in children:
             child.kill()
             child.join()
+
+
+@pytest.mark.short
+def test_repeated_creation_of_private_data_yields_one_object(cluster, session):
+    def create(label):
+        return outcome(session.create, label, CLASS="CKO_DATA", TOKEN=True, PRIVATE=True, VALUE=BLOCK)
+
+    def count():
+        return sum(
+            one.get("label") == "repeated" for one in cluster.json("keys", "list", "--all", "--partition", PARTITION)
+        )
+
+    assert create("first") == "OK"
+    withheld, proxies = queue.Queue(), cluster.client_proxies.values()
+    with ThreadPoolExecutor(1) as pool:
+        for proxy in proxies:
+            proxy.withheld = withheld
+        creation = pool.submit(create, "repeated")
+        # Only the responses that were sent before the object existed are delivered.
+        while not creation.done():
+            batch = [withheld.get() for _ in range(withheld.qsize())]
+            if count():
+                break
+            for sink, data in batch:
+                with suppress(OSError):
+                    sink.sendall(data)
+        with together(proxy.broken(silent=False) for proxy in proxies):
+            for proxy in proxies:
+                proxy.withheld = None
+            assert creation.result() == "DEVICE_ERROR"
+    wait_for("the repetition", lambda: create("repeated") == "OK")
+    assert count() == 1
 
 
 def lose_all_streams(cluster):

@@ -91,13 +91,15 @@ extension Library {
                 attributes.append(ObjectAttribute(UInt64(use), true))
             }
         }
+        var fingerprint: Int?
         if template.number(CKA_CLASS) == CKO.DATA, template.isPrivate() {
+            fingerprint = attributes.value(CKA.VALUE).hashValue
             attributes = try sealing(attributes, session: session.handle, in: view)
         }
         if let problem = ApplicationObject.problem(attributes) {
             throw Refusal(problem)
         }
-        let numbers = try askCluster(.create(attributes), in: view)
+        let numbers = try askCluster(.create(attributes), fingerprint: fingerprint, in: view)
         guard let number = numbers.first else { throw .device }
         awaitDirectory { $0.key(number: number) != nil }
         return applicationHandle(of: number)
@@ -169,25 +171,27 @@ extension Library {
 
     /// Has the cluster do something once, whichever token host passes it on. A request whose end stayed unknown goes on
     /// when the application repeats it.
-    /// - Parameter value: of a request to keep a key, the session object that has the key's value.
+    /// - Parameters:
+    ///   - value: Of a request to keep a key, the session object that has the key's value.
+    ///   - fingerprint: That of the value of a private data object.
     func askCluster(
-        _ request: ObjectRequest, value: SessionObject? = nil, in view: DirectoryView
+        _ request: ObjectRequest, value: SessionObject? = nil, fingerprint: Int? = nil, in view: DirectoryView
     ) throws(Refusal) -> [UInt64] {
         let wish = UnfinishedRequests.Wish(
-            request: request, value: value?.recipe.withLock { $0.fingerprint })
+            request, value: fingerprint ?? value?.recipe.withLock { $0.fingerprint })
         let now = clock.now()
         var mayBeDone = false
-        var id = newRequestID()
+        var sent: UnfinishedRequests.Request = (newRequestID(), request)
         do throws(Refusal) {
             if let earlier = unfinished.take(wish, at: now) {
-                (id, mayBeDone) = (earlier, true)
-                let numbers = try ask(id, request, value, in: view, &mayBeDone)
+                (sent, mayBeDone) = (earlier, true)
+                let numbers = try ask(sent.id, sent.request, value, in: view, &mayBeDone)
                 if try isInEffect(request, numbers) { return numbers }
-                (id, mayBeDone) = (newRequestID(), false)
+                (sent, mayBeDone) = ((newRequestID(), request), false)
             }
-            return try ask(id, request, value, in: view, &mayBeDone)
+            return try ask(sent.id, request, value, in: view, &mayBeDone)
         } catch {
-            if mayBeDone, error == .device { unfinished.note(wish, id, at: now) }
+            if mayBeDone, error == .device { unfinished.note(wish, sent, at: now) }
             // Whoever numbers master keys looks at the labels again, and must find the one that was in the way.
             if error.code == CKR_ATTRIBUTE_VALUE_INVALID, let label = request.masterLabel {
                 awaitDirectory { $0.directory.keys.contains { $0.label == label } }

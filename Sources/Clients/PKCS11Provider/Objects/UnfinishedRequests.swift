@@ -1,4 +1,5 @@
 internal import ClusterModel
+internal import OperationWire
 internal import Synchronization
 
 // What the cluster was asked for until the time ran out may still be done. Whoever then repeats the call means the same
@@ -8,27 +9,38 @@ internal import Synchronization
 final class UnfinishedRequests: Sendable {
     /// What was asked for, and with which value.
     struct Wish: Hashable {
-        var request: ObjectRequest
-        var value: Int?
+        private var request: ObjectRequest
+        private var value: Int?
+
+        init(_ request: ObjectRequest, value: Int?) {
+            (self.request, self.value) = (request, value)
+            // Each encryption of a private value gives other bytes.
+            if case .create(let attributes) = request {
+                self.request = .create(attributes.filter { $0.type != CKA.sealedValue })
+            }
+        }
     }
+
+    typealias Request = (id: RequestID, request: ObjectRequest)
+
     /// The most that are remembered, and for how long.
     private static let limit = 64
     private static let patience = Duration.seconds(600)
 
-    private let open = Mutex<[Wish: (id: RequestID, since: Instant)]>([:])
+    private let open = Mutex<[Wish: (sent: Request, since: Instant)]>([:])
 
-    /// The identifier to go on with; from then on it belongs to the caller.
-    func take(_ wish: Wish, at now: Instant) -> RequestID? {
+    /// The request to go on with; from then on it belongs to the caller.
+    func take(_ wish: Wish, at now: Instant) -> Request? {
         open.withLock { open in
             guard !open.isEmpty, let known = open.removeValue(forKey: wish) else { return nil }
-            return now < known.since + Self.patience ? known.id : nil
+            return now < known.since + Self.patience ? known.sent : nil
         }
     }
 
-    func note(_ wish: Wish, _ id: RequestID, at now: Instant) {
+    func note(_ wish: Wish, _ sent: Request, at now: Instant) {
         open.withLock { open in
             open = open.filter { now < $0.value.since + Self.patience }
-            if open.count < Self.limit { open[wish] = (id, now) }
+            if open.count < Self.limit { open[wish] = (sent, now) }
         }
     }
 }

@@ -45,6 +45,11 @@ struct LeaderWork: Sendable {
 }
 
 extension Node {
+    /// Why the endpoint cannot be enrolled. Only the leader knows.
+    package func enrolmentProblem(of name: EndpointName) -> String? {
+        leading?.custody.endpoints[name]?.enrolProblem
+    }
+
     /// Runs after every event; does nothing unless something changed or time has passed.
     mutating func continueLeading() {
         if settings.planted("hasty-configuration") { careForMembers { $0.advance($1, &$2) } }

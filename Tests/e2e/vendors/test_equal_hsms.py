@@ -10,7 +10,7 @@ from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome
-from e2e.vendors.cms import attempt, await_storage_key, connect
+from e2e.vendors.cms import attempt, await_storage_key, connect, destroy_transport_key
 from e2e.vendors.test_policies import TWO, hsms
 
 
@@ -84,3 +84,16 @@ def test_restriction_that_an_operator_has_recorded_is_tried_again(cluster):
     wait_for("the restriction", lambda: profile() != before)
     cluster.order("hsm-a")
     wait_for("its end", lambda: profile() == before)
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_status_says_why_an_hsm_cannot_be_enrolled(cluster):
+    connect(cluster)
+    cluster.json("endpoints", "remove", "hsm-b", "--force", "--yes")
+    destroy_transport_key(cluster, "hsm-b")
+    cluster.order("hsm-b", "C_GenerateKeyPair 0x5")
+    attempt(cluster, "endpoints", "enable", "hsm-b")
+    wait_for("the cause", lambda: "C_GenerateKeyPair" in cluster.endpoint_status("hsm-b").get("error", ""))
+    cluster.order("hsm-b")
+    wait_for("its return", lambda: cluster.endpoint_status("hsm-b")["state"] == "in service")

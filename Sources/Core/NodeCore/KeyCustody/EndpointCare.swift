@@ -21,6 +21,8 @@ struct EndpointCare: Sendable {
     var losses: LossState = LossState()
     var backlog = CopyBacklog()
     var enrolFailures = 0
+    /// Why the latest enrolment has failed.
+    var enrolProblem: String?
     /// Keys of which the latest scan found several objects, and when the scan was asked for that found them first.
     var doubled: [KeyIdentity: Instant] = [:]
     /// Sources that the latest scan showed as not extractable, and when that was first seen.

@@ -148,6 +148,7 @@ extension KeyCustody {
         if case .success(.transportKey(let transportKey)) = result,
             let token = known.reachableToken(at: name), token.serialNumber == serialNumber
         {
+            endpoints[name]?.enrolProblem = nil
             // Should nothing come of it, because this node's disk is full, say, the token is not asked again at once.
             endpoints[name, default: EndpointCare()].enrolRetryAt = moment.now + settings.retryPause
             propose(
@@ -162,6 +163,7 @@ extension KeyCustody {
         let pause = settings.pause(after: 3 + (endpoints[name]?.enrolFailures ?? 1))
         endpoints[name]?.enrolRetryAt = moment.now + pause
         if case .failure(let failure) = result {
+            endpoints[name]?.enrolProblem = failure.detail
             notice(
                 .warning, "endpoint \(name) cannot be enrolled: \(failure.detail)", ["endpoint": "\(name)"])
         }

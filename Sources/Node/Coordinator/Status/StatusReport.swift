@@ -296,7 +296,11 @@ struct StatusReport {
             return "\(copied) of \(copied + missing) keys copied"
         }
         let untested = "its token was faulty, and has not completed a known-answer test since"
-        return observations.compactMap(\.lastError).first
+        let unenrolled =
+            state == .starting && record.transportKey == nil
+            ? node.enrolmentProblem(of: name).map { "it cannot be enrolled: \($0)" }
+                ?? "it is not enrolled yet; if that lasts, the leader's status has the cause" : nil
+        return observations.compactMap(\.lastError).first ?? unenrolled
             ?? (node.catalog.needsEntryTest(record) ? untested : record.reason)
     }
 

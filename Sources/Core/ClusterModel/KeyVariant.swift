@@ -52,6 +52,11 @@ package struct KeyVariant: Hashable, Sendable, Codable {
             }
     }
 
+    /// The standard variants that a key derived from a master key can have.
+    package static var forDerivedKeys: [KeyVariant] {
+        standard.filter { !$0.isMasterKey && $0.kind?.isPair == false }
+    }
+
     /// Nil for a type of a later version.
     package var kind: ApplicationKey.Kind? { ApplicationKey.Kind(keyType: keyType) }
 

@@ -11,6 +11,7 @@ from e2e.recovery.installation import key_states, warns
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism
 from e2e.support.session import AES, BLOCK, Session, outcome, software_encrypt
+from e2e.vendors.cms import await_exclusion
 
 OTHER = VALUE[::-1]
 
@@ -109,6 +110,8 @@ def test_each_function_of_a_key_can_prove_it(cluster):
         deriving = session.create("CMS MK 00", **AES, DERIVE=True, VALUE=VALUE)
         decrypting = session.create("CMS MK 01", **AES, ENCRYPT=True, DECRYPT=True, SIGN=True, VALUE=OTHER)
         cluster.cli("endpoints", "drain", "hsm-b")
+        # Until the provider has learnt of that, hsm-b confirms the results, which then need no proof.
+        await_exclusion(cluster, "C_DeriveKey", lambda: session.derive(deriving))
         cluster.order("hsm-a", "C_Encrypt 0x80000035")
         assert {session.derive(deriving) for _ in range(5)} == {software_encrypt(VALUE)}
         cluster.order("hsm-a", "C_Encrypt 0x80000035", "C_Sign 0x30")

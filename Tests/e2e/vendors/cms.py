@@ -2,7 +2,7 @@
 
 import os
 
-from e2e.support.commands import eventually
+from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, P256, Session, check_value
 
@@ -52,6 +52,17 @@ def destroy_transport_key(cluster, name):
 def await_storage_key(cluster, names):
     """Waits until these HSMs have the storage key, which must be the cluster's only key."""
     eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [sorted(names)])
+
+
+def requests(cluster, function, action):
+    """How often hsm-b receives the function during the action."""
+    before = cluster.calls("hsm-b").count(function)
+    action()
+    return cluster.calls("hsm-b").count(function) - before
+
+
+def await_exclusion(cluster, function, action):
+    wait_for("calls without hsm-b", lambda: requests(cluster, function, action) == 0)
 
 
 def attempt(cluster, *arguments):

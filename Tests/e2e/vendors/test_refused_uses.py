@@ -12,24 +12,13 @@ from e2e.makes.calls import compute
 from e2e.support.commands import rounds, wait_for
 from e2e.support.cryptoki import Mechanism, TokenError, Words
 from e2e.support.session import AES, BLOCK, Session, outcome
-from e2e.vendors.cms import attempt, connect
+from e2e.vendors.cms import attempt, await_exclusion, connect, requests
 from e2e.vendors.test_capabilities import causes
 from e2e.vendors.test_policies import TWO, hsms
 
 COUNTER = Mechanism("AES_CTR", (128).to_bytes(8, "little") + BLOCK)
 GCM = Mechanism("AES_GCM", (BLOCK[:12], 12, 96, None, 0, 128))
 CBC_DERIVATION = Mechanism("AES_CBC_ENCRYPT_DATA", (0, 0, BLOCK, len(BLOCK)))
-
-
-def requests(cluster, function, action):
-    """How often hsm-b receives the function during the action."""
-    before = cluster.calls("hsm-b").count(function)
-    action()
-    return cluster.calls("hsm-b").count(function) - before
-
-
-def await_record(cluster, function, action):
-    wait_for("the record in the directory", lambda: requests(cluster, function, action) == 0)
 
 
 def master_key(cms):
@@ -74,7 +63,8 @@ def test_busy_hsm_that_lacks_the_mechanism_fails_no_call(cluster, rule):
     cms, (function, prepare) = connect(cluster), REFUSED_CALLS[rule]
     use = prepare(cms, master_key(cms))
     expected = use()
-    await_record(cluster, function, use)
+    await_exclusion(cluster, function, use)
+    assert "they depend on hsm-a," in causes(cluster, "uses-refused")
     cluster.order("hsm-b", f"{function} busy")
     time.sleep(2)
     assert [use() for _ in range(3)] == [expected] * 3
@@ -86,9 +76,9 @@ def test_status_names_each_refused_use_until_it_is_allowed(cluster):
     cms = connect(cluster)
     master = master_key(cms)
     compute(cms, "Encrypt", COUNTER, master, BLOCK)
-    assert "only hsm-a serves them" in wait_for("the condition", lambda: causes(cluster, "uses-refused"))
+    assert "they depend on hsm-a," in wait_for("the condition", lambda: causes(cluster, "uses-refused"))
     derived_value(cms, master)
-    both = "hsm-b refuses calls with master-aes256 keys that derive with CKM_AES_CBC_ENCRYPT_DATA or encrypt with"
+    both = "hsm-b refused calls with master-aes256 keys that derive with CKM_AES_CBC_ENCRYPT_DATA or encrypt with"
     wait_for("the second trial", lambda: both in causes(cluster, "uses-refused"))
     assert "losing hsm-a would stop calls" in cluster.status()["availability"]["nextFailure"]["detail"]
     cluster.rules["hsm-b"] = "no-ctr"
@@ -175,7 +165,7 @@ def test_calls_beside_a_probe_are_compared_too(cluster):
             return session.use("Sign", "AES_CMAC", master) != expected
 
     cluster.order("hsm-b", "vendor no-cmac")
-    await_record(cluster, "C_SignInit", partial(cms.sign, master, "AES_CMAC"))
+    await_exclusion(cluster, "C_SignInit", partial(cms.sign, master, "AES_CMAC"))
     cluster.order("hsm-b", "distance 30")
     time.sleep(3)
     cluster.order("hsm-a", "C_Sign corrupt")

@@ -296,8 +296,8 @@ extension KeyCustody {
         guard hasMasterKey else { return variants }
         // A card key can be of another type than its master key.
         return variants
-            + KeyVariant.standard.filter { variant in
-                !variant.isMasterKey && variant.kind?.isPair == false && row.keys.allows(variant.keyType)
+            + KeyVariant.forDerivedKeys.filter { variant in
+                row.keys.allows(variant.keyType)
                     && !variants.contains { $0.keyType == variant.keyType }
             }
     }

@@ -12,6 +12,16 @@ struct RefusedUseReport {
     struct Keys: Hashable {
         var variant: KeyVariant
         var group: ServiceModel.KeyGroup
+        var isDerived: Bool = false
+
+        var name: String { (isDerived ? "derived " : "") + variant.name }
+        var areCompared: Bool { variant.isMasterKey || isDerived }
+
+        /// The card keys of other types that can be derived from them. Those of their own type share their entry.
+        var derived: [Keys] {
+            KeyVariant.forDerivedKeys.filter { variant.isMasterKey && $0.keyType != variant.keyType }
+                .map { Keys(variant: $0, group: group, isDerived: true) }
+        }
     }
 
     /// The uses of such keys that the same HSMs refuse.
@@ -24,7 +34,7 @@ struct RefusedUseReport {
         var calls: String {
             let names: [String] = uses.prefix(RefusedUseReport.namedUses).map(\.reportName)
             let rest: Int = uses.count - names.count
-            return "calls with \(keys.variant.name) keys that " + names.listed(with: "or")
+            return "calls with \(keys.name) keys that " + names.listed(with: "or")
                 + (rest > 0 ? " (and \(rest) more)" : "")
         }
     }
@@ -45,7 +55,7 @@ struct RefusedUseReport {
         else {
             return
         }
-        for keys in keys() {
+        for keys in Set(keys().flatMap { [$0] + $0.derived }) {
             var refusing: [MechanismUse: [EndpointName]] = [:]
             for (name, endpoint) in zip(names, endpoints) where keys.group.holders.contains(name) {
                 for use in endpoint.capabilities.entry(for: keys.variant)?.refusedUses ?? [] {
@@ -62,10 +72,8 @@ struct RefusedUseReport {
                 }
             }
         }
-        // Master keys first, because the answers name only one limit.
-        limits.sort {
-            ($0.keys.variant.isMasterKey ? 0 : 1, $0.calls) < ($1.keys.variant.isMasterKey ? 0 : 1, $1.calls)
-        }
+        // Master keys and card keys first, because the answers name only one limit.
+        limits.sort { ($0.keys.areCompared ? 0 : 1, $0.calls) < ($1.keys.areCompared ? 0 : 1, $1.calls) }
     }
 
     private mutating func add(_ limit: Limit) {
@@ -77,18 +85,18 @@ struct RefusedUseReport {
 
     func addConditions(to list: inout ConditionList) {
         for limit in limits {
+            let (refusing, capable): (String, String) = (limit.refusing.listed(), limit.capable.listed())
             let effect: String =
                 limit.capable.count < limit.keys.group.needed
                 ? "they fail, because resultChecks.masterKeys requires a second HSM"
-                : limit.capable.count == 1 && limit.keys.variant.isMasterKey
-                    ? "only \(limit.capable[0]) serves them, so their results are unchecked"
-                    : "they go to \(limit.capable.listed())"
+                : limit.capable.count == 1 && limit.keys.areCompared
+                    ? "they depend on \(capable), and no second HSM can check their results"
+                    : "they depend on \(capable)"
             list.add(
                 .usesRefused, .info,
-                cause: "\(limit.refusing.listed()) \(limit.refusing.count == 1 ? "refuses" : "refuse") "
-                    + "\(limit.calls); \(effect)",
-                remedy: "if applications need them, allow them there or add another HSM; "
-                    + "'hsmcluster endpoints qualify \(limit.refusing[0])' tries them again",
+                cause: "in the latest trial, \(refusing) refused \(limit.calls); \(effect)",
+                remedy: "if applications need them, add an HSM, or allow them on \(refusing) and run "
+                    + "'hsmcluster endpoints qualify \(limit.refusing[0])'",
                 affected: limit.refusing.map(AffectedItem.endpoint))
         }
     }

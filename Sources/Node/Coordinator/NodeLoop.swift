@@ -141,11 +141,16 @@ final class NodeLoop: @unchecked Sendable {
             publishCondition()
             let isTimeForDuties = wakeUps % Self.wakeUpsBetweenDuties == 0
             guard isTimeForDuties || node.appliedIndex != appliedAtLook else { return }
-            appliedAtLook = node.appliedIndex
-            onLook?(node, isTimeForDuties)
+            look(isTimeForDuties: isTimeForDuties)
         }
         timer.activate()
         etcd.check(self)
+    }
+
+    /// Brings the directory up to date, which otherwise follows the log at the next tick.
+    func look(isTimeForDuties: Bool = false) {
+        appliedAtLook = node.appliedIndex
+        onLook?(node, isTimeForDuties)
     }
 
     private func scheduleTicks() {

@@ -122,6 +122,8 @@ final class ClusterEndpoints: ServicePart {
     private func status(of name: EndpointName) async -> EndpointStatus {
         let view = try? await catalogView()
         let report = await report()
+        // The client's next call must be routed by the state that it is told here.
+        await onLoop { $0.look() }
         let record =
             view.map { $0.endpoints.first { $0.name == name } } ?? report.node.catalog.endpoints[name]
         return report.endpoint(name, record: record)

@@ -165,7 +165,7 @@ struct KeyUse: ServicePart {
         let view: KeyView = try keyView()
         guard view.keys(label, that: may).isEmpty else { return view }
         if await !onLoop({ $0.lacksQuorum }) { _ = try await currentNode() }
-        await onLoop { $0.onLook?($0.snapshot, false) }
+        await onLoop { $0.look() }
         return try keyView()
     }
 

@@ -478,6 +478,7 @@ final class DataWorker: RingWorker {
             switch try prepareStorageKey() {
             case .ready: return .bytes(try seal(value, as: .dataObject, in: client.partition))
             case .pending: return .none
+            case .elsewhere: throw DataRefusal.noStorageKey
             case .unavailable(let reason): throw DataRefusal(.deviceError, reason)
             }
         case .openData(let sealed): return .bytes(try openData(sealed, in: client.partition))

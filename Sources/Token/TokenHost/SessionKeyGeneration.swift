@@ -72,8 +72,8 @@ extension DataWorker {
         let isPossible =
             !destinations.isEmpty && support.rejection.map { $0.until <= HostInstant.now } != false
         switch isPossible ? try prepareStorageKey() : .unavailable() {
-        case .pending where mayDefer: return .none
-        case .pending, .unavailable: return try generateWithoutPackage()
+        case .pending where mayDefer, .elsewhere where mayDefer: return .none
+        case .pending, .elsewhere, .unavailable: return try generateWithoutPackage()
         case .ready: break
         }
         defer {

@@ -21,8 +21,10 @@ enum SealedContent: UInt8 {
 /// Whether this token host can use the storage key.
 enum StorageKeyState {
     case ready
-    /// It is being generated or replicated.
+    /// It is being generated.
     case pending
+    /// Other HSMs have it. This one may get it soon, or never.
+    case elsewhere
     case unavailable(reason: String? = nil)
 }
 
@@ -35,6 +37,12 @@ struct StorageKeyRequest {
     var awaited: (id: RequestID, until: HostInstant)?
     /// Why the cluster has not created the key, and when it is asked again.
     var rejection: (reason: String, until: HostInstant)?
+}
+
+extension DataRefusal {
+    /// The caller then asks another HSM.
+    static let noStorageKey: DataRefusal = DataRefusal(
+        .deviceError, "no HSM that has the key that encrypts private data is available")
 }
 
 extension DataWorker {
@@ -54,7 +62,7 @@ extension DataWorker {
             guard try ownSession().session.info().loggedIn == .user else {
                 throw PKCS11Error(.findObjects, .userNotLoggedIn)
             }
-            return .pending
+            return .elsewhere
         }
         guard var id = file.current.storageKeyRequest else { return .unavailable() }
         if let awaited = service.storageKeyRequest.look({ $0.awaited }), HostInstant.now < awaited.until {
@@ -92,7 +100,7 @@ extension DataWorker {
     {
         let salt = (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max))
         }
-        var key = try messageKey(salt)
+        var key = try messageKey(salt, for: content)
         defer { key.zero() }
         return try [Self.sealVersion] + salt
             + SoftwareVault.seal(plaintext, under: key, bound: content.associatedData(slot))
@@ -104,7 +112,7 @@ extension DataWorker {
         guard message.first == Self.sealVersion, message.count > Self.saltBytes else {
             throw DataRefusal(.encryptedDataInvalid)
         }
-        var key = try messageKey(Array(message[1...Self.saltBytes]))
+        var key = try messageKey(Array(message[1...Self.saltBytes]), for: content)
         defer { key.zero() }
         let sealed = Array(message.dropFirst(1 + Self.saltBytes))
         guard let plaintext = SoftwareVault.open(sealed, under: key, bound: content.associatedData(slot))
@@ -121,10 +129,10 @@ extension DataWorker {
         return try unseal(message, as: .dataObject, in: moved?.firstPartition ?? slot)
     }
 
-    private func messageKey(_ salt: [UInt8]) throws -> [UInt8] {
+    private func messageKey(_ salt: [UInt8], for content: SealedContent) throws -> [UInt8] {
         guard let identifier = service.policy?.wait(for: \.storageKey),
             let key = try tokenObject(CKO.SECRET_KEY, identifier)
-        else { throw DataRefusal.keyHandle }
+        else { throw content == .dataObject ? DataRefusal.noStorageKey : DataRefusal.keyHandle }
         return try ownSession().session.encrypt(salt, with: key, using: .aesECB)
     }
 }

@@ -95,5 +95,6 @@ def test_status_says_why_an_hsm_cannot_be_enrolled(cluster):
     cluster.order("hsm-b", "C_GenerateKeyPair 0x5")
     attempt(cluster, "endpoints", "enable", "hsm-b")
     wait_for("the cause", lambda: "C_GenerateKeyPair" in cluster.endpoint_status("hsm-b").get("error", ""))
+    assert "C_GenerateKeyPair" in attempt(cluster, "endpoints", "check", "hsm-b")[1]
     cluster.order("hsm-b")
     wait_for("its return", lambda: cluster.endpoint_status("hsm-b")["state"] == "in service")

@@ -78,13 +78,14 @@ def test_status_names_each_refused_use_until_it_is_allowed(cluster):
     compute(cms, "Encrypt", COUNTER, master, BLOCK)
     assert "they depend on hsm-a," in wait_for("the condition", lambda: causes(cluster, "uses-refused"))
     derived_value(cms, master)
-    both = "hsm-b refused calls with master-aes256 keys that derive with CKM_AES_CBC_ENCRYPT_DATA or encrypt with"
+    keys = "master-aes256 keys or derived keys of their type"
+    both = f"hsm-b refused calls with {keys} that derive with CKM_AES_CBC_ENCRYPT_DATA or encrypt with"
     wait_for("the second trial", lambda: both in causes(cluster, "uses-refused"))
     assert "losing hsm-a would stop calls" in cluster.status()["availability"]["nextFailure"]["detail"]
     cluster.rules["hsm-b"] = "no-ctr"
     cluster.order("hsm-b")
     attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
-    wait_for("the renewed record", lambda: "keys that encrypt with CKM_AES_CTR;" in causes(cluster, "uses-refused"))
+    wait_for("the renewed record", lambda: "type that encrypt with CKM_AES_CTR;" in causes(cluster, "uses-refused"))
 
 
 def require_checks(_, configuration):

@@ -349,6 +349,11 @@ struct EndpointCheckReport {
                 detail: "not required, because no keys are replicated to this endpoint")
         }
         guard node.catalog.endpoints[name]?.transportKey != nil else {
+            if let problem = node.enrolmentProblem(of: name) {
+                return .init(
+                    "transport key", .failed, detail: "it cannot be enrolled: \(problem)",
+                    whatToDo: "Remove the cause. The leader retries automatically.")
+            }
             return .init(
                 "transport key", .failed, detail: "it is not enrolled yet: its transport key is not pinned",
                 whatToDo:

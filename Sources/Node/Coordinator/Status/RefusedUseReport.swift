@@ -14,7 +14,13 @@ struct RefusedUseReport {
         var group: ServiceModel.KeyGroup
         var isDerived: Bool = false
 
-        var name: String { (isDerived ? "derived " : "") + variant.name }
+        var name: String {
+            isDerived
+                ? "derived \(variant.name) keys"
+                : "\(variant.name) keys" + (variant.isMasterKey ? " or derived keys of their type" : "")
+        }
+        /// Master keys and card keys come first, because the answers name only one limit.
+        var rank: Int { variant.isMasterKey ? 0 : isDerived ? 1 : 2 }
         var areCompared: Bool { variant.isMasterKey || isDerived }
 
         /// The card keys of other types that can be derived from them. Those of their own type share their entry.
@@ -34,7 +40,7 @@ struct RefusedUseReport {
         var calls: String {
             let names: [String] = uses.prefix(RefusedUseReport.namedUses).map(\.reportName)
             let rest: Int = uses.count - names.count
-            return "calls with \(keys.name) keys that " + names.listed(with: "or")
+            return "calls with \(keys.name) that " + names.listed(with: "or")
                 + (rest > 0 ? " (and \(rest) more)" : "")
         }
     }
@@ -72,8 +78,7 @@ struct RefusedUseReport {
                 }
             }
         }
-        // Master keys and card keys first, because the answers name only one limit.
-        limits.sort { ($0.keys.areCompared ? 0 : 1, $0.calls) < ($1.keys.areCompared ? 0 : 1, $1.calls) }
+        limits.sort { ($0.keys.rank, $0.calls) < ($1.keys.rank, $1.calls) }
     }
 
     private mutating func add(_ limit: Limit) {

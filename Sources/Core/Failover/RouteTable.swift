@@ -64,8 +64,8 @@ package final class RouteTable: Sendable {
     /// How the return values of each route are to be understood.
     package let failureTables: [FailureTable]
     private let byEndpoint: [EndpointSet]
-    /// The routes that have a mechanism which not all have.
-    private let offering: [UInt64: EndpointSet]
+    /// The routes to the HSMs that list each mechanism. Empty while no list is known.
+    private let listing: [UInt64: EndpointSet]
     private let endpoints: [Directory.Endpoint]
     /// The mechanisms that appear in a capability record, so that other calls need no lookup.
     private let refusedMechanisms: Set<UInt64>
@@ -112,13 +112,16 @@ package final class RouteTable: Sendable {
             return (try? table.overridden(by: overrides[entry.failureVendor] ?? "")) ?? table
         }
         failureTables = routes.map { tables[$0.endpoint] }
-        var offering: [UInt64: EndpointSet] = [:]
-        for offer in directory.offers where offering[offer.mechanism.type] == nil {
-            offering[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {
+        var listing: [UInt64: EndpointSet] = [:]
+        for offer in directory.offers where listing[offer.mechanism.type] == nil {
+            listing[offer.mechanism.type] = offer.endpoints.reduce(EndpointSet()) {
                 $0.union(byEndpoint[Int($1)])
             }
         }
-        self.offering = offering
+        for mechanism in directory.mechanisms where listing[mechanism.type] == nil {
+            listing[mechanism.type] = .all
+        }
+        self.listing = listing
         endpoints = directory.endpoints
         refusedMechanisms = Set(
             directory.endpoints.flatMap { $0.capabilities }.flatMap { $0.refusedUses }.map { $0.mechanism })
@@ -176,17 +179,40 @@ package final class RouteTable: Sendable {
 
     var endpointCount: Int { byEndpoint.count }
 
-    package func routes(offering mechanism: UInt64) -> EndpointSet { offering[mechanism] ?? .all }
+    /// The routes to the HSMs that list a mechanism. All routes if none does.
+    package func routes(listing mechanism: UInt64) -> EndpointSet { listing[mechanism] ?? .all }
 
+    /// The routes to the HSMs that may be asked for a mechanism.
+    package func routes(offering mechanism: UInt64) -> EndpointSet {
+        routes(listing: mechanism).union(routes(omitting: mechanism))
+    }
+
+    /// The routes to the HSMs that do not list a mechanism, but may still perform it.
+    func routes(omitting mechanism: UInt64) -> EndpointSet {
+        let others: EndpointSet = EndpointSet(first: routes.count).subtracting(
+            listing[mechanism] ?? (listing.isEmpty ? .all : EndpointSet()))
+        return others.isEmpty || MechanismTable.mayWorkUnlisted(mechanism) ? others : EndpointSet()
+    }
+
+    /// The same without the makes that have served their latest such call.
+    func routes(lacking subject: RefusalProbes.Subject) -> EndpointSet {
+        let omitting: EndpointSet = routes(omitting: subject.use.mechanism)
+        guard !omitting.isEmpty else { return omitting }
+        return routes(omitting, unlike: omitting.intersection(routes(toHSMs: probes.hsms(serving: subject))))
+    }
+
+    /// Whether the records or the mechanism lists predict that some HSM refuses a mechanism.
     package func hasRefusals(of mechanism: UInt64?) -> Bool {
-        !refusedMechanisms.isEmpty && mechanism.map(refusedMechanisms.contains) == true
+        guard let mechanism else { return false }
+        return !refusedMechanisms.isEmpty && refusedMechanisms.contains(mechanism)
+            || !routes(omitting: mechanism).isEmpty
     }
 
     /// The routes to HSMs that have refused such a call in trials.
     /// - Parameter isFromMasterKey: Trials derive no keys. The entries of master keys of the same type then apply too,
     ///   and for an unusual size those of all sizes.
     func routes(refusing subject: RefusalProbes.Subject, isFromMasterKey: Bool) -> EndpointSet {
-        let own: KeyVariant = subject.variant
+        guard let own: KeyVariant = subject.variant else { return EndpointSet() }
         func applies(_ variant: KeyVariant) -> Bool {
             variant == own
                 || isFromMasterKey && !own.isMasterKey && variant.keyType == own.keyType
@@ -200,11 +226,16 @@ package final class RouteTable: Sendable {
         }
     }
 
-    /// The same for a call with a master key or a key derived from it, without the HSMs that have since served one.
-    package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?) -> EndpointSet {
-        guard let use = operation.use, let variant else { return EndpointSet() }
+    /// The routes to the HSMs that are not expected to create a session key with this operation.
+    /// - Parameter isCompared: The key is derived from a master key, so its calls would wait for every HSM.
+    package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?, isCompared: Bool)
+        -> EndpointSet
+    {
+        guard let use = operation.use else { return EndpointSet() }
         let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        return routes(routes(refusing: subject, isFromMasterKey: true), stillRefusing: subject)
+        let lacking: EndpointSet = routes(lacking: subject)
+        guard isCompared else { return lacking }
+        return lacking.union(routes(routes(refusing: subject, isFromMasterKey: true), stillRefusing: subject))
     }
 
     func routes(_ refusing: EndpointSet, stillRefusing subject: RefusalProbes.Subject) -> EndpointSet {

@@ -244,20 +244,14 @@ extension DirectoryPublisher {
         }
         let offered = MechanismOffers(
             endpoints: names.map {
-                MechanismOffers.Endpoint(vendor: node.vendor(of: $0), mechanisms: node.mechanisms(of: $0))
+                MechanismOffers.Endpoint(
+                    vendor: node.vendor(of: $0), mechanisms: node.knownMechanisms(of: $0))
             }, declared: node.catalog.declaredMechanisms)
         func listed(by name: EndpointName) -> [MechanismDescription]? {
             guard var listed = names.firstIndex(of: name).flatMap({ offered.mechanisms[$0] }) else {
                 return nil
             }
             if otherPadding.contains(name) { listed.removeAll { $0.type == CKM.AES_KEY_WRAP_PAD } }
-            // NSS has passed the trial of this derivation without listing it, and can check the results of others.
-            let derivation = CKM.AES_ECB_ENCRYPT_DATA
-            if node.catalog.endpoints[name]?.profile?.level == .derives,
-                !listed.contains(where: { $0.type == derivation })
-            {
-                listed.append(MechanismDescription(unlistedDerivation: derivation))
-            }
             return listed
         }
         var directory = Directory(
@@ -384,6 +378,17 @@ extension DirectoryPublisher {
             replicas: key.verifiedEndpoints.compactMap { name in
                 positions[name].map { Directory.Key.Replica(endpoint: $0, identifier: identifier) }
             })
+    }
+}
+
+extension Node {
+    /// What an HSM lists, and the derivation of card keys if it has passed that trial without listing it, as NSS does.
+    func knownMechanisms(of name: EndpointName) -> [MechanismDescription]? {
+        guard let listed: [MechanismDescription] = mechanisms(of: name) else { return nil }
+        let derivation: UInt64 = CKM.AES_ECB_ENCRYPT_DATA
+        let isOmitted: Bool =
+            catalog.endpoints[name]?.profile?.level == .derives && !listed.contains { $0.type == derivation }
+        return isOmitted ? listed + [MechanismDescription(unlistedDerivation: derivation)] : listed
     }
 }
 

@@ -32,6 +32,12 @@ static int is_unlisted(CK_MECHANISM_TYPE type) {
                   CKM_AES_CBC, CKM_ECDSA, CKM_RSA_PKCS, CKM_RSA_PKCS_OAEP, CKM_RSA_PKCS_PSS, CKM_RSA_X_509);
 }
 
+// These work although the list omits them, as in the key database slot of NSS.
+static int is_hidden(CK_MECHANISM_TYPE type) {
+    return enforces(SHORT_LIST)
+        && AMONG(type, CKM_SHA256, CKM_AES_CTR, CKM_AES_GCM, CKM_AES_CBC_ENCRYPT_DATA, CKM_DES3_ECB_ENCRYPT_DATA);
+}
+
 // The CKF_ flags that the mechanism's information lacks.
 static CK_FLAGS unlisted_functions(CK_MECHANISM_TYPE type) {
     return enforces(GENERATE_ONLY) || (enforces(NO_OAEP_WRAP) && type == CKM_RSA_PKCS_OAEP) ? CKF_WRAP | CKF_UNWRAP : 0;
@@ -144,13 +150,13 @@ static CK_RV lacking_C_GetMechanismList(CK_SLOT_ID slot, CK_MECHANISM_TYPE *type
     CK_RV result = capable.C_GetMechanismList(slot, types, count);
     if (result != CKR_OK || types == NULL) return result;
     for (CK_ULONG index = *count; index-- > 0;) {
-        if (is_unlisted(types[index])) types[index] = types[--*count];
+        if (is_unlisted(types[index]) || is_hidden(types[index])) types[index] = types[--*count];
     }
     return CKR_OK;
 }
 
 static CK_RV lacking_C_GetMechanismInfo(CK_SLOT_ID slot, CK_MECHANISM_TYPE type, CK_MECHANISM_INFO *info) {
-    if (is_unlisted(type)) return CKR_MECHANISM_INVALID;
+    if (is_unlisted(type) || is_hidden(type)) return CKR_MECHANISM_INVALID;
     CK_RV result = capable.C_GetMechanismInfo(slot, type, info);
     if (result == CKR_OK) info->flags &= ~unlisted_functions(type);
     return result;

@@ -88,14 +88,13 @@ extension DirectoryView {
                 creators = creators.intersection(
                     isRedefined(mechanism) ? EndpointSet() : table.routes(offering: mechanism.mechanism.type))
             }
-            // A compared call would wait for an HSM that cannot derive the key.
-            if case .derive(let base, let mechanism, _) = recipe,
-                table.hasRefusals(of: mechanism.mechanism.type),
-                checksMasterKey([base]),
-                let derivation = recipe.operation(ObjectReference.placeholders(recipe.sources.count))
+            if table.hasRefusals(of: recipe.mechanism?.mechanism.type), let base = recipe.sources.first,
+                let creation = recipe.operation(ObjectReference.placeholders(recipe.sources.count))
             {
+                let isCompared: Bool = if case .derive = recipe { checksMasterKey([base]) } else { false }
                 creators = table.narrowing(
-                    creators, without: table.routes(ruledOutFor: derivation, variant(of: base)))
+                    creators,
+                    without: table.routes(ruledOutFor: creation, variant(of: base), isCompared: isCompared))
             }
             return usable.subtracting(creators).isEmpty ? creators : creators.union(placed([key]))
         }

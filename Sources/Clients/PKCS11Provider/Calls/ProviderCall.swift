@@ -102,6 +102,7 @@ extension Library {
                 routed.applyCapabilities(
                     for: operation, keys.first.flatMap(call.view.variant),
                     awaitsAll: call.view.checksMasterKey(keys), in: call.view.table, at: clock.now())
+                if isFirst, routed.lacksCapableRoute, findRoute(for: &call, beyond: offered) { continue }
             }
             if let givenCheck {
                 routed.check = givenCheck
@@ -155,11 +156,12 @@ extension Library {
     }
 
     /// An application that was idle may have missed that an HSM has returned, so it asks before it reports an outage.
-    private func findRoute(for call: inout ProviderCall) -> Bool {
-        if call.move(to: directories.view(), beyond: EndpointSet()) { return true }
+    private func findRoute(for call: inout ProviderCall, beyond offered: EndpointSet = EndpointSet()) -> Bool
+    {
+        if call.move(to: directories.view(), beyond: offered) { return true }
         guard call.allowed == .all else { return false }
         _ = directorySource.synchronize(until: clock.now() + call.view.router.settings.deadline)
-        return call.move(to: directories.view(), beyond: EndpointSet())
+        return call.move(to: directories.view(), beyond: offered)
     }
 
     func nextRequestNumber() -> UInt64 { requestNumbers.add(1, ordering: .relaxed).oldValue }

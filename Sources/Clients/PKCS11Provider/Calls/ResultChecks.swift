@@ -106,7 +106,8 @@ extension Library {
             }
         }
         routed.check = try checkSelector.check(
-            for: described, among: routed.eligible, of: view.table, settings: view.directory.resultChecks,
+            for: described, among: routed.eligible.subtracting(routed.lastResort), of: view.table,
+            settings: view.directory.resultChecks,
             maySample: { keys.allSatisfy { $0.isSameOnEveryHSM } })
         if keys.contains(where: { $0.isSessionKey }) {
             routed.check.canProveFault = operation.canProveFault(with: keys)

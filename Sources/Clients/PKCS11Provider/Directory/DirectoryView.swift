@@ -94,8 +94,8 @@ final class DirectoryView: Sendable {
     func positions(identifier: [UInt8]) -> [Int] { byIdentifier[identifier] ?? [] }
     func mechanism(_ type: UInt64) -> MechanismDescription? { mechanisms[type] }
 
-    /// The endpoints that have a mechanism.
-    func endpoints(with mechanism: UInt64) -> EndpointSet { table.routes(offering: mechanism) }
+    /// The endpoints that list a mechanism.
+    func endpoints(with mechanism: UInt64) -> EndpointSet { table.routes(listing: mechanism) }
 
     /// The endpoints with a verified replica of a key.
     func holders(of number: UInt64) -> EndpointSet { byNumber[number].map { holders[$0] } ?? EndpointSet() }

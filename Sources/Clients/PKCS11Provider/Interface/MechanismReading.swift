@@ -11,9 +11,18 @@ extension Library {
         _ pointer: UnsafePointer<CK_MECHANISM>?, in view: DirectoryView
     ) throws(Refusal) -> FlatMechanism {
         guard let pointer else { throw .arguments }
-        let raw = pointer.pointee
+        let raw: CK_MECHANISM = pointer.pointee
+        let isListed: Bool = view.mechanism(UInt64(raw.mechanism)) != nil
+        guard isListed || MechanismTable.mayWorkUnlisted(UInt64(raw.mechanism)) else {
+            throw Refusal(CKR_MECHANISM_INVALID)
+        }
+        do throws(Refusal) {
+            return try flatten(raw, in: view)
+        } catch { throw isListed ? error : Refusal(CKR_MECHANISM_INVALID) }
+    }
+
+    private func flatten(_ raw: CK_MECHANISM, in view: DirectoryView) throws(Refusal) -> FlatMechanism {
         let (type, length) = (UInt64(raw.mechanism), Int(clamping: raw.ulParameterLen))
-        guard view.mechanism(type) != nil else { throw Refusal(CKR_MECHANISM_INVALID) }
         let layout = view.layouts.layout(of: type)
         var flat = FlatMechanism(mechanism: WireMechanism(type))
         if VendorMechanism.numbers.contains(type) { flat.definition = layout?.digest ?? 0 }

@@ -47,7 +47,8 @@ extension Library {
         // The token host would need the context-specific login, which follows the initialization.
         guard !operation.lacksLogin else { return }
         let arguments = initArguments(of: operation, in: view)
-        guard !arguments.looksSuitable, arguments != state.acceptedInit else { return }
+        let isLikely: Bool = arguments.looksSuitable && view.mechanism(arguments.mechanism) != nil
+        guard !isLikely, arguments != state.acceptedInit else { return }
         try tryInitialization(of: operation, &state, session)
         if arguments.keyBytes != 0 { state.acceptedInit = arguments }
     }

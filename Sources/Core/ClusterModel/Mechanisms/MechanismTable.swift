@@ -17,6 +17,13 @@ package enum MechanismTable {
 
     package static func row(_ type: UInt64) -> Row? { positions[type].map { rows[$0] } }
 
+    /// Whether an HSM that does not list a mechanism may be asked for it. The lists alone decide which keys can be
+    /// generated, and which HSMs serve CKM_AES_KEY_WRAP_PAD, whose meaning depends on the vendor.
+    package static func mayWorkUnlisted(_ type: UInt64) -> Bool {
+        guard let row = row(type), row.layout != nil, type != CKM.AES_KEY_WRAP_PAD else { return false }
+        return ![.noFunction, .generation].contains(row.family.properties.functions)
+    }
+
     private static let positions: [UInt64: Int] = rows.indices.reduce(into: [:]) { $0[rows[$1].type] = $1 }
 
     /// In ascending order.

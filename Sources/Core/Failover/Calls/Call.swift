@@ -49,16 +49,21 @@ package struct Call: Sendable {
     package var preferred: EndpointSet = EndpointSet()
     /// The routes that have the call's open streams, and get it whatever their health.
     package let resumed: EndpointSet
-    /// The routes to HSMs that have refused such calls in trials, while another HSM with the keys has not.
+    /// The routes to HSMs that have refused such calls in trials or do not list the mechanism, while another HSM with
+    /// the keys is expected to serve the call.
     private(set) var incapable: EndpointSet = EndpointSet()
     /// Those of them for which a compared call does not wait as it does for a capable HSM.
     private(set) var ruledOut: EndpointSet = EndpointSet()
-    /// Set for a compared call that asks some of them, whose replies confirm or disprove their records.
-    private(set) var probe: RefusalProbes.Subject?
+    /// A compared call asks some of them, whose replies confirm or disprove their records.
+    private(set) var isProbe: Bool = false
+    /// Set if a refusal is predicted for some HSM.
+    private(set) var subject: RefusalProbes.Subject?
+    /// The routes that get the call only if the others fail, and are not expected to check its result.
+    package private(set) var lastResort: EndpointSet = EndpointSet()
     /// The routes that would be eligible if all HSMs were in service.
-    let candidates: EndpointSet
+    private(set) var candidates: EndpointSet
     let mechanism: UInt64?
-    /// Some routes with the keys are not eligible, and all of those lack the mechanism.
+    /// Some routes with the keys are not eligible or do not list the mechanism, and none of those lists it.
     let isLimitedByMechanism: Bool
     package var login: Login = .notRequired
     /// Whether a route that has lost a key of the call can get it again.
@@ -80,14 +85,17 @@ package struct Call: Sendable {
         candidates = EndpointSet(first: table.routes.count).intersection(requirements.keyHolders ?? .all)
             .intersection(requirements.allowed).intersection(
                 requirements.mechanism.map(table.routes(offering:)) ?? .all)
+        let listing: EndpointSet = requirements.mechanism.map(table.routes(listing:)) ?? .all
         let others: EndpointSet = EndpointSet(first: table.routes.count)
-            .intersection(requirements.keyHolders ?? .all).subtracting(eligible)
-        isLimitedByMechanism =
-            !others.isEmpty
-            && requirements.mechanism.map { others.intersection(table.routes(offering: $0)).isEmpty } == true
+            .intersection(requirements.keyHolders ?? .all).subtracting(eligible.intersection(listing))
+        isLimitedByMechanism = !others.isEmpty && others.intersection(listing).isEmpty
     }
 
-    /// Prefers the HSMs that are capable of the operation. The others stay eligible, because a record can be outdated.
+    /// Whether all HSMs that are expected to serve the call are out of service.
+    package var lacksCapableRoute: Bool { !incapable.isEmpty && eligible.subtracting(incapable).isEmpty }
+
+    /// Prefers the HSMs that are capable of the operation. The others stay eligible, because a record can be outdated
+    /// and a mechanism list can be incomplete.
     /// - Parameters:
     ///   - variant: That of the operation's first key.
     ///   - awaitsAll: The call would wait for every eligible HSM. The others then get it only if no capable one is
@@ -96,27 +104,52 @@ package struct Call: Sendable {
         for operation: Operation, _ variant: KeyVariant?, awaitsAll: Bool = false, in table: RouteTable,
         at now: Instant
     ) {
-        guard let use = operation.use, let variant else { return }
-        let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        let refusing: EndpointSet = table.routes(refusing: subject, isFromMasterKey: awaitsAll)
-        let capable: EndpointSet = candidates.intersection(table.routes(offering: use.mechanism))
-            .subtracting(refusing)
-        guard !refusing.isEmpty, !capable.isEmpty else { return }
+        guard let mechanism else { return }
+        let subject: RefusalProbes.Subject = RefusalProbes.Subject(
+            use: operation.use ?? MechanismUse(mechanism, 0), variant: variant)
+        self.subject = subject
+        let lacking: EndpointSet = table.routes(lacking: subject)
+        guard !candidates.subtracting(lacking).isEmpty else {
+            // A refusal is likely, and an absent HSM must neither delay it nor turn it into a device error.
+            let present: EndpointSet = table.router.ready(among: eligible)
+            if !present.isEmpty {
+                eligible = table.router.devices(present).intersection(eligible).union(resumed)
+            }
+            candidates = eligible
+            return
+        }
+        var refusing: EndpointSet = lacking.union(table.routes(refusing: subject, isFromMasterKey: awaitsAll))
+        if candidates.subtracting(refusing).isEmpty { refusing = lacking }
+        guard !refusing.isEmpty else { return }
+        let capable: EndpointSet = candidates.subtracting(refusing)
         incapable = refusing
         preferred = preferred.intersection(capable).isEmpty ? capable : preferred.intersection(capable)
-        guard awaitsAll else { return }
+        var probed: EndpointSet {
+            table.routes(toHSMs: table.probes.hsms(probedFor: subject, justBefore: now))
+        }
+        guard awaitsAll else {
+            guard !lacking.isEmpty else { return }
+            let others: EndpointSet = eligible.subtracting(lacking.intersection(probed)).union(resumed)
+            if !others.isEmpty { eligible = others }
+            if !eligible.subtracting(lacking).isEmpty { lastResort = lacking }
+            return
+        }
         ruledOut = table.routes(refusing, stillRefusing: subject)
         var asked: EndpointSet = table.narrowing(eligible, without: ruledOut).union(resumed)
         // A multi-part operation cannot take up another HSM after its beginning.
         if resumed.isEmpty, table.router.deviceCount(asked) == 1 {
-            let probed: EndpointSet = table.routes(
-                toHSMs: table.probes.hsms(probedFor: subject, justBefore: now))
-            for route in table.router.ready(among: eligible).subtracting(asked).subtracting(probed) {
-                asked = asked.union(eligible.intersection(table.router.device(at: route)))
-            }
+            let due: EndpointSet = table.router.ready(among: eligible).subtracting(asked).subtracting(probed)
+            asked = asked.union(eligible.intersection(table.router.devices(due)))
         }
         eligible = asked
-        if !asked.intersection(refusing).isEmpty { probe = subject }
+        isProbe = !asked.intersection(refusing).isEmpty
+    }
+}
+
+extension Router {
+    /// All routes to the HSMs behind these routes.
+    fileprivate func devices(_ routes: EndpointSet) -> EndpointSet {
+        routes.reduce(EndpointSet()) { $0.union(device(at: $1)) }
     }
 }
 

@@ -224,7 +224,7 @@ package struct CallEngine {
         return ReplyClassifier(
             kind: kind, check: check, retry: call.retry, failures: table.failureTables[route],
             hsm: table.routes[route].name.endpoint, isIncapable: call.incapable.contains(route),
-            isProbe: call.probe != nil,
+            isProbe: call.isProbe,
             hasOtherMake: !table.routes(call.eligible, unlike: finished).isEmpty,
             isLimitedByMechanism: call.isLimitedByMechanism
         ).classify(delivery, localRejection: localRejection)
@@ -348,15 +348,35 @@ package struct CallEngine {
     /// Releases the call's places in the router. The driver cancels the requests that are still in flight.
     package mutating func finish(at now: Instant) {
         routing.finish(at: now)
-        if let subject = call.probe { noteProbe(subject, at: now) }
+        if let subject = call.subject {
+            if call.isProbe { noteProbe(subject, at: now) }
+            noteUnlistedUse(subject, at: now)
+        }
         guard !refusals.limited.isEmpty, case .complete(let result)? = conclusion else { return }
         table.noteDifference(of: refusals.limited, from: result.route)
     }
 
-    private func noteProbe(_ subject: RefusalProbes.Subject, at now: Instant) {
-        let served: EndpointSet = routing.vote.answers.reduce(EndpointSet()) {
+    /// The routes to the HSMs that have carried the call out.
+    private var served: EndpointSet {
+        var served: EndpointSet = EndpointSet()
+        if case .complete(let result)? = conclusion { served = table.router.device(at: result.route) }
+        return routing.vote.answers.reduce(served) {
             $1.ballot.isResult || $1.ballot.isStatedRejection ? $0.union($1.device) : $0
         }
+    }
+
+    private func noteUnlistedUse(_ subject: RefusalProbes.Subject, at now: Instant) {
+        let omitting: EndpointSet = table.routes(omitting: subject.use.mechanism)
+        guard !omitting.isEmpty else { return }
+        func hsms(_ routes: EndpointSet) -> Set<String> {
+            Set(omitting.intersection(routes).map { table.endpoint(of: $0).name })
+        }
+        for hsm in hsms(served) { table.probes.note(subject, on: hsm, isServed: true, at: now) }
+        for hsm in hsms(refusals.withoutMechanism) { table.probes.noteMissing(subject, on: hsm, at: now) }
+    }
+
+    private func noteProbe(_ subject: RefusalProbes.Subject, at now: Instant) {
+        let served: EndpointSet = served
         // If no HSM has served it, the request may be invalid.
         guard !served.isEmpty else { return }
         let refused: EndpointSet = refusals.refusing

@@ -44,6 +44,15 @@ struct RefusalHistory {
         }
     }
 
+    /// The HSMs whose modules do not know the mechanism or the function of the call.
+    var withoutMechanism: EndpointSet {
+        routes { entry in
+            guard let reply: ErrorReply = entry.error?.reply, reply.origin == .module, entry.cause != .key
+            else { return false }
+            return [CKR.MECHANISM_INVALID, CKR.FUNCTION_NOT_SUPPORTED].contains(reply.returnValue)
+        }
+    }
+
     /// The HSMs that have replied with anything but a device error.
     var refusing: EndpointSet { routes { $0.cause != .device } }
 

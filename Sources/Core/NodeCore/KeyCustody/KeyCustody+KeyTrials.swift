@@ -228,6 +228,9 @@ extension KeyCustody {
     mutating func take(_ refusal: RefusedCall, from name: EndpointName) {
         // With one HSM there is no route to choose.
         guard catalog.presentEndpoints.count > 1 else { return }
+        // Trials cover only the listed mechanisms.
+        guard catalog.endpoints[name]?.mechanisms?.contains(where: { $0.type == refusal.mechanism }) != false
+        else { return }
         // Routing compares the results of HSMs with the same firmware, so all of them need the trial.
         let others: [EndpointName] = known.allEndpointNames.filter {
             $0 != name && trialRevision(of: $0) == trialRevision(of: name)

@@ -362,14 +362,15 @@ extension ProviderTests {
             // What only others have is listed no more.
             var info = CK_MECHANISM_INFO()
             #expect(cGetMechanismInfo(TestSlot.id, 0x1085, &info) == CKR_MECHANISM_INVALID)
-            // No HSM has it: that is final.
+            // If no HSM lists it, the HSMs decide.
             application.network.change { $0.offers[0].endpoints = [] }
+            _ = try application.mac([1])
+            for host in application.network.hosts { host.behave(.answers(CKR_MECHANISM_INVALID)) }
             #expect(application.signInit() == CKR_OK)
             var (data, signature, length): ([UInt8], [UInt8], CK_ULONG) = (
                 [1], .init(repeating: 0, count: 16), 16
             )
             #expect(cSign(application.session, &data, 1, &signature, &length) == CKR_MECHANISM_INVALID)
-            #expect(application.network.hosts.map { $0.state.withLock { $0.requests } } == after)
         }
 
         /// The directory may not know it yet.

@@ -31,7 +31,12 @@ struct CallEngineTests {
         try run(retry, rule, in: table(records), slow: slow, creatingKey: creatingKey, reply: reply)
     }
 
-    private func table(_ records: [KeyCapabilities], after former: RouteTable? = nil) throws -> RouteTable {
+    /// - Parameter listing: The HSMs that list the mechanism of the calls. Nil if no list is known.
+    private func table(
+        _ records: [KeyCapabilities], listing: [UInt32]? = nil, after former: RouteTable? = nil
+    )
+        throws -> RouteTable
+    {
         var directory = Directory(
             epoch: 1, clusterName: "", tokenLabel: "", tokenSerialNumber: "",
             endpoints: ["a", "b", "c"].map { .init(name: $0, service: .inService, socketPath: $0) },
@@ -40,6 +45,11 @@ struct CallEngineTests {
             var profile = EndpointProfile.full
             profile.keys = [record]
             directory.endpoints[position].setCapabilities(profile)
+        }
+        for (type, endpoints) in listing.map({ [(CKM.AES_ECB, [0, 1, 2]), (CKM.AES_CMAC, $0)] }) ?? []
+        where !endpoints.isEmpty {
+            let mechanism = MechanismDescription(type: type, minimumKeySize: 0, maximumKeySize: 0, flags: 0)
+            directory.offers.append(.init(mechanism: mechanism, endpoints: endpoints))
         }
         directory.resultChecks = .standard
         let table = RouteTable(
@@ -174,6 +184,36 @@ struct CallEngineTests {
             $0 == 0 ? Self.success : Self.error($0 == 1 ? CKR.SIGNATURE_INVALID : CKR.MECHANISM_INVALID)
         }
         #expect(throws: CallError(.disagreement)) { try outcome.get() }
+    }
+
+    @Test func anHSMThatDoesNotListTheMechanismIsTheLastResort() throws {
+        let table = try table(["a", "b", "c"].map { Self.record(make: $0) }, listing: [0])
+        #expect(try run(.freely, .first, in: table) { _ in Self.success }.asked == [0])
+        let invalid = Self.error(CKR.MECHANISM_INVALID)
+        let outage = try run(.freely, .first, in: table) { $0 == 0 ? .lost : invalid }
+        let error = #expect(throws: CallError.self) { try outage.outcome.get() }
+        #expect(error?.isOutage == true)
+        #expect(Set(outage.asked) == [0, 1, 2])
+        let repeated = try run(.freely, .first, in: table, after: .seconds(60)) { $0 == 0 ? .lost : invalid }
+        #expect(!repeated.asked.contains { $0 != 0 })
+        let later = try run(.freely, .first, in: table, after: .seconds(700)) {
+            [.lost, invalid, Self.success][$0]
+        }
+        #expect(try later.outcome.get().route == 2)
+    }
+
+    @Test(arguments: [false, true]) func anAbsentHSMHidesARefusalOnlyIfItHasServedTheCall(hasServed: Bool)
+        throws
+    {
+        let table = try table(["a", "b", "b"].map { Self.record(make: $0) }, listing: [])
+        let invalid = Self.error(CKR.MECHANISM_INVALID)
+        if hasServed {
+            _ = try run(.freely, .first, in: table) { $0 == 0 ? Self.success : invalid }.outcome.get()
+        }
+        table.update { RouteCondition(isReady: $0 != 0) }
+        let (outcome, _) = try run(.freely, .first, in: table) { $0 == 0 ? .lost : invalid }
+        let error = #expect(throws: CallError.self) { try outcome.get() }
+        #expect(error?.isOutage == hasServed)
     }
 
     @Test func noProbeIsSentWhileTwoHSMsAreCapable() throws {

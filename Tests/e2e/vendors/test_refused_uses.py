@@ -172,3 +172,24 @@ def test_calls_beside_a_probe_are_compared_too(cluster):
     cluster.order("hsm-a", "C_Sign corrupt")
     with ThreadPoolExecutor(len(sessions)) as pool:
         assert not any(pool.map(is_wrong, sessions))
+
+
+@pytest.mark.short
+@hsms(dict.fromkeys(TWO, "no-ctr"))
+def test_status_names_a_use_that_every_hsm_refuses(cluster):
+    cms = connect(cluster)
+    assert outcome(compute, cms, "Encrypt", COUNTER, master_key(cms), BLOCK) == "MECHANISM_INVALID"
+    wait_for("both trials", lambda: "CKM_AES_CTR; they fail" in causes(cluster, "uses-refused"))
+    assert "too few working HSMs allow calls" in cluster.status()["availability"]["useKeys"]["detail"]
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "aws", "hsm-b": "no-cmac"})
+def test_status_says_where_a_refused_use_has_not_been_tried(cluster):
+    master_key(connect(cluster))
+    untried = "no trial on hsm-a has covered them"
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
+    assert untried in wait_for("the condition", lambda: causes(cluster, "uses-refused"))
+    attempt(cluster, "endpoints", "qualify", "hsm-a", "--key-type=master-aes256")
+    wait_for("the second record", lambda: untried not in causes(cluster, "uses-refused"))
+    assert "they depend on hsm-a" in causes(cluster, "uses-refused")

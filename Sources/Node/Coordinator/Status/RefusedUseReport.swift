@@ -4,7 +4,7 @@ import ManagementModel
 import NodeCore
 import OperationWire
 
-// What the status says about the uses that some HSMs with a key refuse. The cluster does not know whether applications
+// What the status says about the uses that HSMs with a key refuse. The cluster does not know whether applications
 // need them, so they qualify an answer without changing its state, and raise no alert.
 
 struct RefusedUseReport {
@@ -35,6 +35,8 @@ struct RefusedUseReport {
         var keys: Keys
         var refusing: [EndpointName]
         var capable: [EndpointName]
+        /// Those of the capable HSMs that only list the mechanisms.
+        var untried: [EndpointName]
         var uses: [MechanismUse]
 
         var calls: String {
@@ -48,7 +50,7 @@ struct RefusedUseReport {
     private static let namedUses: Int = 3
     private var limits: [Limit] = []
 
-    /// - Parameter keys: Called only if the HSMs differ.
+    /// - Parameter keys: Called only if an HSM has refused a use.
     init(_ node: Node, keys: () -> Set<Keys>) {
         let names: [EndpointName] = node.catalog.presentEndpoints
         var endpoints: [Directory.Endpoint] = names.map {
@@ -57,10 +59,7 @@ struct RefusedUseReport {
                 socketPath: "")
         }
         endpoints.setCapabilities(of: names, from: node)
-        guard Set(endpoints.map(\.make)).count > 1, endpoints.contains(where: { !$0.capabilities.isEmpty })
-        else {
-            return
-        }
+        guard endpoints.contains(where: { !$0.capabilities.isEmpty }) else { return }
         for keys in Set(keys().flatMap { [$0] + $0.derived }) {
             var refusing: [MechanismUse: [EndpointName]] = [:]
             for (name, endpoint) in zip(names, endpoints) where keys.group.holders.contains(name) {
@@ -71,11 +70,13 @@ struct RefusedUseReport {
             for (use, refusing) in refusing.sorted(by: { $0.key.reportName < $1.key.reportName }) {
                 let capable: [EndpointName] = keys.group.holders.filter { name in
                     !refusing.contains(name)
-                        && node.mechanisms(of: name)?.contains { $0.type == use.mechanism } != false
+                        && node.knownMechanisms(of: name)?.contains { $0.type == use.mechanism } != false
                 }
-                if !capable.isEmpty {
-                    add(Limit(keys: keys, refusing: refusing, capable: capable, uses: [use]))
+                let untried: [EndpointName] = capable.filter { name in
+                    node.catalog.profile(of: name).keys?.entry(for: keys.variant)
+                        .map { $0.hasUntriedUses == true } ?? true
                 }
+                add(Limit(keys: keys, refusing: refusing, capable: capable, untried: untried, uses: [use]))
             }
         }
         limits.sort { ($0.keys.rank, $0.calls) < ($1.keys.rank, $1.calls) }
@@ -91,12 +92,19 @@ struct RefusedUseReport {
     func addConditions(to list: inout ConditionList) {
         for limit in limits {
             let (refusing, capable): (String, String) = (limit.refusing.listed(), limit.capable.listed())
-            let effect: String =
-                limit.capable.count < limit.keys.group.needed
-                ? "they fail, because resultChecks.masterKeys requires a second HSM"
-                : limit.capable.count == 1 && limit.keys.areCompared
-                    ? "they depend on \(capable), and no second HSM can check their results"
-                    : "they depend on \(capable)"
+            var effect: String = "they depend on \(capable)"
+            if limit.capable.isEmpty {
+                effect = "they fail, because no other HSM with these keys lists the mechanism"
+            } else if limit.capable.count < limit.keys.group.needed {
+                effect = "they fail, because resultChecks.masterKeys requires a second HSM"
+            } else {
+                if limit.capable.count == 1, limit.keys.areCompared {
+                    effect += ", and no second HSM can check their results"
+                }
+                if !limit.untried.isEmpty {
+                    effect += "; no trial on \(limit.untried.listed()) has covered them"
+                }
+            }
             list.add(
                 .usesRefused, .info,
                 cause: "in the latest trial, \(refusing) refused \(limit.calls); \(effect)",
@@ -111,7 +119,8 @@ struct RefusedUseReport {
         _ use: inout AvailabilityAnswer, _ nextFailure: inout AvailabilityAnswer, usable: [EndpointName]
     ) {
         var (failing, atRisk): ([String], [String]) = ([], [])
-        for limit in limits {
+        // Every HSM refuses some mechanisms for application keys, so that alone does not qualify an answer.
+        for limit in limits where !limit.capable.isEmpty || limit.keys.areCompared {
             let (working, needed): ([EndpointName], Int) = (
                 limit.capable.filter(usable.contains), limit.keys.group.needed
             )

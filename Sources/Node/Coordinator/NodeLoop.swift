@@ -37,8 +37,8 @@ final class NodeLoop: @unchecked Sendable {
     private var routedCalls: [ClientRequestID: @Sendable (Result<EndpointReply, EndpointFailure>) -> Void] =
         [:]
     private var lastRequest: UInt64 = 0
-    /// Looks at the node after a tick, on `queue`, when entries have been applied, and now and then, which it is told:
-    /// an idle node is to cost next to nothing. Set before `start`.
+    /// Runs on `queue` after a tick that has applied entries, whenever `look` is called, and at intervals for the
+    /// periodic duties, so that an idle node costs next to nothing. Set before `start`.
     var onLook: (@Sendable (Node, _ isTimeForDuties: Bool) -> Void)?
     /// New HSMs for which an import has waited in vain. An entry ends when no import would wait for its HSM.
     var overdueEnrolments: Set<EndpointName> = []

@@ -129,6 +129,8 @@ extension DataWorker {
         return try unseal(message, as: .dataObject, in: moved?.firstPartition ?? slot)
     }
 
+    /// Without the storage key, a package gets CKR_KEY_HANDLE_INVALID, which the provider takes for a missing session
+    /// key and tries on another HSM.
     private func messageKey(_ salt: [UInt8], for content: SealedContent) throws -> [UInt8] {
         guard let identifier = service.policy?.wait(for: \.storageKey),
             let key = try tokenObject(CKO.SECRET_KEY, identifier)

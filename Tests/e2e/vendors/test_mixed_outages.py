@@ -1,6 +1,7 @@
 """The failure of one HSM in a cluster of several makes causes no permanent error, and no lasting loss of function."""
 
 import os
+import threading
 import time
 
 import pytest
@@ -300,3 +301,23 @@ def test_session_keys_are_not_generated_on_an_hsm_that_has_lost_its_transport_ke
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     cms.find("any")
     assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 10
+
+
+@pytest.mark.long
+@hsms(TWO)
+def test_session_key_waits_for_the_busy_hsm_that_can_package_it(cluster):
+    cms = connect(cluster)
+    cms.aes(TOKEN=False)
+    await_storage_key(cluster, TWO)
+    # The application's wait for the storage key ends five seconds after its first key.
+    time.sleep(5)
+    destroy_transport_key(cluster, "hsm-a")
+    keys = []
+    for _ in range(5):
+        cluster.order("hsm-b", "C_WrapKey busy")
+        (recovery := threading.Timer(0.5, cluster.order, ["hsm-b"])).start()
+        keys.append(cms.aes(TOKEN=False, ENCRYPT=True))
+        recovery.join()
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.find("any")
+    assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 5

@@ -17,9 +17,11 @@ struct GenerationHistory {
     /// Oldest first.
     private var unpackaged: [UnpackagedKey] = []
     private var sweepAt = 0
-    /// When the application stops waiting for an HSM that can package its keys. It waits again only after the HSMs have
-    /// changed, because a new one may make the storage key possible.
+    /// When the application stops waiting for an HSM that can package its keys. It waits again after the HSMs have
+    /// changed, because a new one may make the storage key possible, and for a mechanism in `packagedMechanisms`.
     var wait: (until: Instant, hosts: [String])?
+    /// The mechanisms that have had a key with a package since their last wait began.
+    var packagedMechanisms: Set<UInt64> = []
     /// For each mechanism, the makes of HSM whose latest key had no package. A key with a package clears its entry.
     var unpackagingMakes: [UInt64: Set<UInt64>] = [:]
 
@@ -43,6 +45,8 @@ extension Library {
     private typealias GeneratedKey = (objects: [SessionObject], route: Int, isPackaged: Bool)
 
     private static let packagePatience = Duration.seconds(5)
+    /// The same once packaging has worked. The HSMs that can do it are then probably only busy.
+    private static let renewedPatience: Duration = .seconds(2)
 
     /// Generates a secret key, or a key pair with the public key first.
     func generateSessionKey(
@@ -68,7 +72,7 @@ extension Library {
             else { break }
             var other: ProviderCall = call
             (other.allowed, other.preferred) = (better, nil)
-            guard let next = try? generate(generation, by: other) else { break }
+            guard let next = try? generate(generation, by: other, waits: !made.isPackaged) else { break }
             for object in exchange(&made, with: next).objects {
                 _ = objects.remove(object.handle)
                 // An HSM that allows each CKA_ID only once could not restore the new key beside it.
@@ -113,14 +117,16 @@ extension Library {
         return best == eligible ? nil : best
     }
 
-    private func generate(_ generation: KeyGeneration, by call: ProviderCall) throws(Refusal) -> GeneratedKey
+    /// - Parameter waits: If false, it fails as soon as the token hosts defer the request.
+    private func generate(_ generation: KeyGeneration, by call: ProviderCall, waits: Bool = true)
+        throws(Refusal) -> GeneratedKey
     {
         var made: [SessionObject] = []
         do throws(Refusal) {
             for template in generation.templates {
                 made.append(try addObject(owner: call.session, recipe: .generated(template: template)))
             }
-            let done = try request(generation, by: call)
+            let done = try request(generation, by: call, waits: waits)
             try place(made, done, of: call.view)
             var isPackaged: Bool = false
             if case .packaged(_, _, let packages) = done.reply.body {
@@ -134,7 +140,11 @@ extension Library {
             )
             generations.withLock { history in
                 history.unpackagingMakes[mechanism]?.remove(make)
-                if !isPackaged { history.unpackagingMakes[mechanism, default: []].insert(make) }
+                if isPackaged {
+                    history.packagedMechanisms.insert(mechanism)
+                } else {
+                    history.unpackagingMakes[mechanism, default: []].insert(make)
+                }
             }
             return (made, done.route, isPackaged)
         } catch {
@@ -145,7 +155,8 @@ extension Library {
 
     /// A token host defers the request if it cannot package a key at the moment. A key without a package is accepted
     /// only when all HSMs have done that.
-    private func request(_ generation: KeyGeneration, by call: ProviderCall) throws(Refusal) -> CompletedCall
+    private func request(_ generation: KeyGeneration, by call: ProviderCall, waits: Bool) throws(Refusal)
+        -> CompletedCall
     {
         var mayDefer: Bool = true
         while !generation.mechanism.generatesDomainParameters {
@@ -154,20 +165,25 @@ extension Library {
             } catch {
                 // Older token hosts do not know packages.
                 if error == .unsupported { break }
-                guard error.failure == .deferred else { throw error }
-                mayDefer = waitForPackaging(on: call.view.endpoints.map { $0.name })
+                guard error.failure == .deferred, waits else { throw error }
+                mayDefer = waitForPackaging(
+                    of: generation.mechanism.type, on: call.view.endpoints.map { $0.name })
             }
         }
         return try perform(call) { _ in generation.operation }
     }
 
     /// Pauses, unless the application has waited long enough.
-    private func waitForPackaging(on hosts: [String]) -> Bool {
+    private func waitForPackaging(of mechanism: UInt64, on hosts: [String]) -> Bool {
         let now = clock.now()
         let end: Instant = generations.withLock { history in
-            if let wait = history.wait, wait.hosts == hosts { return wait.until }
-            history.wait = (now + Self.packagePatience, hosts)
-            return now + Self.packagePatience
+            var end: Instant = now + Self.packagePatience
+            if let wait = history.wait, wait.hosts == hosts { end = wait.until }
+            if history.packagedMechanisms.remove(mechanism) != nil {
+                end = max(end, now + Self.renewedPatience)
+            }
+            history.wait = (end, hosts)
+            return end
         }
         if now < end { clock.sleep(nanoseconds: CallLimits.pollPause.upperBound.wholeNanoseconds) }
         return now < end

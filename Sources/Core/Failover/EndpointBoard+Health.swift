@@ -141,7 +141,7 @@ extension EndpointBoard {
     private var wellCount: Int { deviceCount(healthy(among: EndpointSet(first: count))) }
 
     func healthy(among routes: EndpointSet) -> EndpointSet {
-        routes.subset { score(of: $0).isWell }
+        routes.subset { $0 < count && score(of: $0).isWell }
     }
 
     func landProbe(_ position: Int, succeededIn response: Int64?, at now: Instant) {

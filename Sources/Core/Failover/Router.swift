@@ -108,7 +108,7 @@ package final class Router: Sendable {
 
     /// Those of the routes whose token hosts serve, even if they have been ejected for being slow.
     package func ready(among routes: EndpointSet) -> EndpointSet {
-        routes.subset { board.score(of: $0).isReady }
+        routes.subset { $0 < board.count && board.score(of: $0).isReady }
     }
 
     /// All routes to the HSM at this position.

@@ -54,6 +54,14 @@ def test_mechanism_that_no_hsm_lists_fails_over(cluster):
         cluster.order(name)
 
 
+@hsms(dict.fromkeys(TWO, "short-list"))
+def test_session_key_derives_with_a_mechanism_that_no_hsm_lists(cluster):
+    cms = connect(cluster)
+    base = cms.create("base", **AES, TOKEN=False, VALUE=SECRET, DERIVE=True)
+    card = cms("C_DeriveKey", CBC_DERIVATION, base, AES | {"VALUE_LEN": 16, "ENCRYPT": True}, Words())
+    assert cms.encrypt(card, BLOCK) == software_encrypt(software_encrypt(SECRET))
+
+
 @hsms(TWO | {"hsm-b": "short-list"})
 def test_hsm_stands_in_for_one_that_lists_the_mechanism(cluster):
     cms = connect(cluster)

@@ -286,10 +286,14 @@ extension DirectoryPublisher {
                 endpoints.map { listed(by: $0.name) ?? (inService.contains($0.name) ? nil : []) }),
             keys: [])
         for (position, name) in names.enumerated() {
+            directory.endpoints[position].setCapabilities(
+                node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
+                sharesWraps: node.catalog.sharesWrapsWithExporters(name))
             directory.endpoints[position].combinesKeys =
                 listed(by: name)?.contains { $0.flags & (CKF.WRAP | CKF.UNWRAP | CKF.DERIVE) != 0 } ?? true
         }
-        directory.endpoints.setCapabilities(of: names, from: node)
+        directory.endpoints.presumeCapabilities(
+            from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
         directory.resultChecks = configuration.resultChecks
         directory.vendorMechanisms = offered.definitions
         return directory
@@ -389,17 +393,5 @@ extension Node {
         let isOmitted: Bool =
             catalog.endpoints[name]?.profile?.level == .derives && !listed.contains { $0.type == derivation }
         return isOmitted ? listed + [MechanismDescription(unlistedDerivation: derivation)] : listed
-    }
-}
-
-extension [Directory.Endpoint] {
-    /// - Parameter names: Those of the endpoints, in the same order.
-    mutating func setCapabilities(of names: [EndpointName], from node: Node) {
-        for (position, name) in names.enumerated() {
-            self[position].setCapabilities(
-                node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
-                sharesWraps: node.catalog.sharesWrapsWithExporters(name))
-        }
-        presumeCapabilities(from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
     }
 }

@@ -2,7 +2,6 @@ import ClusterModel
 import KeyCatalog
 import ManagementModel
 import NodeCore
-import OperationWire
 
 // What the status says about the uses that HSMs with a key refuse. The cluster does not know whether applications
 // need them, so they qualify an answer without changing its state, and raise no alert.
@@ -52,18 +51,14 @@ struct RefusedUseReport {
 
     /// - Parameter keys: Called only if an HSM has refused a use.
     init(_ node: Node, keys: () -> Set<Keys>) {
-        let names: [EndpointName] = node.catalog.presentEndpoints
-        var endpoints: [Directory.Endpoint] = names.map {
-            Directory.Endpoint(
-                name: $0.rawValue, service: node.catalog.endpointsInService.contains($0) ? .inService : .out,
-                socketPath: "")
+        let records: [(name: EndpointName, entries: [KeyCapabilities])] = node.catalog.presentEndpoints.map {
+            ($0, node.catalog.profile(of: $0).keys ?? [])
         }
-        endpoints.setCapabilities(of: names, from: node)
-        guard endpoints.contains(where: { !$0.capabilities.isEmpty }) else { return }
+        guard records.contains(where: { $0.entries.contains { !$0.refusedUses.isEmpty } }) else { return }
         for keys in Set(keys().flatMap { [$0] + $0.derived }) {
             var refusing: [MechanismUse: [EndpointName]] = [:]
-            for (name, endpoint) in zip(names, endpoints) where keys.group.holders.contains(name) {
-                for use in endpoint.capabilities.entry(for: keys.variant)?.refusedUses ?? [] {
+            for (name, entries) in records where keys.group.holders.contains(name) {
+                for use in entries.entry(for: keys.variant)?.refusedUses ?? [] {
                     refusing[use, default: []].append(name)
                 }
             }

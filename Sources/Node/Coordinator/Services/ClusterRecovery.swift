@@ -111,7 +111,8 @@ struct ClusterRecovery: ServicePart {
                 : "A new HSM needs the token label and PIN of the old one."
             throw ManagementError(
                 .recoveryConflict, detail: "\(name) is not in the zeroized or swapped state.",
-                whatToDo: "Missing replicas are repaired automatically. " + remedy)
+                whatToDo: "If the token has just been initialized, try again in 30 seconds. "
+                    + "Missing replicas are repaired automatically. " + remedy)
         }
         let damaged = names.filter { node.damage(of: $0) != nil }
         if !damaged.isEmpty { try await submit(.refill(damaged), id) }

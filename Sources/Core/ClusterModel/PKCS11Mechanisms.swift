@@ -40,6 +40,7 @@ package enum CKK: PKCS11Names {
     @inlinable package static var EC_MONTGOMERY: UInt64 { 0x41 }
     @inlinable package static var HKDF: UInt64 { 0x42 }
     @inlinable package static var ML_DSA: UInt64 { 0x4A }
+    @inlinable package static var VENDOR_DEFINED: UInt64 { 0x8000_0000 }
 
     package static var prefix: String { "CKK_" }
     package static let names: [UInt64: String] = [

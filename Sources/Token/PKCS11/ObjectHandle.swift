@@ -33,7 +33,7 @@ package struct ObjectHandle: Hashable, Sendable {
     /// False if this process knows that the handle no longer names its object. True proves nothing.
     package var isValid: Bool { record?.isPresent ?? true }
 
-    var shape: ObjectShape { createdShape ?? ObjectShape(identity) }
+    package var shape: ObjectShape { createdShape ?? ObjectShape(identity) }
 
     /// False for a session object, even if the token has stored it.
     var isTokenObject: Bool { identity[.token] == true && record?.owner == nil }

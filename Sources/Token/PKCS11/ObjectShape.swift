@@ -5,8 +5,8 @@ internal import ClusterModel
 
 /// The class and key type of an object, as far as they are known.
 package struct ObjectShape: Hashable, Sendable {
-    var objectClass: ObjectClass?
-    var keyType: KeyType?
+    package internal(set) var objectClass: ObjectClass?
+    package internal(set) var keyType: KeyType?
 
     package init(_ objectClass: ObjectClass? = nil) { self.objectClass = objectClass }
 

@@ -244,6 +244,18 @@ extension DataWorker {
         }
     }
 
+    /// Refuses an RSA or DSA mechanism with a key of another type: SoftHSM 2.6.1 accepts such an initialization and
+    /// then crashes. Other mechanisms are left to the HSM, because some accept further key types.
+    func checkType(of key: ObjectHandle, _ mechanism: Mechanism) throws(DataRefusal) {
+        guard case .only(let wanted)? = MechanismTable.row(UInt64(mechanism.type.rawValue))?.keys,
+            wanted == CKK.RSA || wanted == CKK.DSA
+        else { return }
+        let shape: ObjectShape = key.shape
+        // A vendor's own type may be a form of the wanted one.
+        let isOther: Bool? = shape.keyType.map { $0.rawValue != wanted && $0.rawValue < CKK.VENDOR_DEFINED }
+        if isOther == true || shape.objectClass == .secretKey { throw DataRefusal(.keyTypeInconsistent) }
+    }
+
     /// Refuses data that is longer than the modulus it is calculated with: SoftHSM 2.6.1 ends its process for such.
     func checkLength(_ input: [UInt8], _ key: ObjectHandle, _ mechanism: Mechanism) throws {
         // No token has a shorter modulus.

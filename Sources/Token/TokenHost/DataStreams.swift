@@ -118,6 +118,7 @@ extension DataWorker {
             let mechanism = try mechanism(wire, client)
             let key = try reference.map { try find($0, client) }
             guard key != nil || function == .digest else { throw DataRefusal.keyHandle }
+            if let key { try checkType(of: key, mechanism) }
             let token = try service.custodian.dataToken()
             // Safe: the worker lets go of a borrowed session before the client can send the next step.
             nonisolated(unsafe) let begun: DataStream = DataStream(

@@ -522,6 +522,7 @@ final class DataWorker: RingWorker {
         let own = try ownSession()
         if function == .digest { return try own.session.digest(input, using: mechanism) }
         guard let key else { throw DataRefusal.keyHandle }
+        try checkType(of: key, mechanism)
         try checkLength(input, key, mechanism)
         switch function {
         case .sign: return try own.session.sign(input, with: key, using: mechanism)

@@ -29,12 +29,20 @@ extension Session {
     package mutating func findReplica(of identity: [UInt8], _ objectClass: ObjectClass) throws(PKCS11Error)
         -> ObjectHandle?
     {
+        // The class of a private key does not tell which mechanisms suit it. Reading its type here costs no request.
+        var read: [SizedAttribute] = Self.keyIdentity
+        if objectClass == .privateKey {
+            read.append((AttributeKey<KeyType>.keyType.type, MemoryLayout<UInt>.size))
+        }
         for identifier in [identity] + ReplicaIdentifier.alternatives(to: identity) {
             let template = Template {
                 $0[.objectClass] = objectClass
                 $0[.id] = identifier
             }
-            if let found = try findTokenObjects(matching: template, limit: 1).first { return found }
+            let found: [ObjectHandle] = try findTokenObjects(matching: template, limit: 1) {
+                session, object throws(PKCS11Error) in try session.attributes(of: object, sized: read)
+            }
+            if let first = found.first { return first }
         }
         return nil
     }

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from e2e.makes.calls import compute
-from e2e.makes.variants import RSA2048
+from e2e.makes.variants import PAIRS, RSA2048, SECRETS
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism
 from e2e.support.faults import FAULTS, HOLD_SECONDS
@@ -43,6 +43,23 @@ def test_invalid_calls_keep_their_errors(cluster, fault):
             session("C_DestroyObject", aes)
         injector.result()
     assert outcomes == {("MECHANISM_INVALID", "KEY_SIZE_RANGE", "GENERAL_ERROR")}
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": ""})
+def test_key_of_another_type_crashes_no_token_host(cluster):
+    hosts = cluster.processes(cluster.nodes[0], "endpoints/")
+    with cluster.application() as session:
+        for is_stored in False, True:
+            aes, rsa, ec = (
+                kind.supply(session, TOKEN=is_stored, LABEL=f"{kind.name}-{is_stored}".encode()).handle
+                for kind in (SECRETS[0], RSA2048, PAIRS[2])
+            )
+            dsa, raw = Mechanism("DSA"), Mechanism("RSA_X_509")
+            for mechanism, key in (dsa, aes), (dsa, rsa), (dsa, ec), (PSS, aes), (PSS, ec), (raw, ec):
+                assert outcome(compute, session, "Sign", mechanism, key, bytes(32)) == "KEY_TYPE_INCONSISTENT"
+            assert outcome(compute, session, "Sign", PSS, rsa, bytes(32)) == "OK"
+    assert len(hosts) == 2 and cluster.processes(cluster.nodes[0], "endpoints/") == hosts
 
 
 @pytest.mark.long

@@ -75,29 +75,39 @@ extension TokenOperator {
     }
 
     private func generateTransportKey() throws {
-        let (publicHalf, privateHalf) = try transportTemplates(
-            TransportTemplate.privateHalf(isTokenObject: true), label: Self.transportLabel)
-        _ = try generateKeyPair(
-            .rsaKeyPairGeneration, publicTemplate: publicHalf, privateTemplate: privateHalf)
+        try generateTransportPair(
+            TransportTemplate.privateHalf(isTokenObject: true), label: Self.transportLabel
+        ) {
+            _ = try generateKeyPair(.rsaKeyPairGeneration, publicTemplate: $0, privateTemplate: $1)
+        }
     }
 
-    /// The public and the private template of a new pair.
-    func transportTemplates(_ privateKey: Template, label: String) throws -> (Template, Template) {
+    /// Runs `generate` with the second size if the token refuses the first. The mechanism list has only a range.
+    func generate<Value>(withBits first: UInt, or second: UInt, _ generate: (UInt) throws -> Value) throws
+        -> Value
+    {
+        if first != second, let made: Value = try unlessRejected({ try generate(first) }) { return made }
+        return try generate(second)
+    }
+
+    /// - Parameter create: Gets the public and the private template of the new pair.
+    func generateTransportPair(
+        _ privateKey: Template, label: String, by create: (Template, Template) throws -> Void
+    ) throws {
         let identity = try session.randomBytes(Self.transportIdentityBytes)
         let largest = try token.info(of: .rsaKeyPairGeneration).maximumKeySize
         guard largest >= TransportKeyLimits.minimumBits else {
             throw EndpointFailure(
                 .mechanismMissing, detail: "the token generates RSA keys of at most \(largest) bits")
         }
-        let bits = min(largest, transportKeyBits)
-        var (publicHalf, privateHalf) = (
-            TransportTemplate.publicHalf(bits: bits, isTokenObject: true), privateKey
-        )
-        publicHalf[.label] = label
-        publicHalf[.id] = identity
-        privateHalf[.label] = label
-        privateHalf[.id] = identity
-        return (publicHalf, privateHalf)
+        try generate(withBits: min(largest, transportKeyBits), or: TransportKeyLimits.minimumBits) { bits in
+            var (publicHalf, privateHalf) = (
+                TransportTemplate.publicHalf(bits: bits, isTokenObject: true), privateKey
+            )
+            (publicHalf[.label], publicHalf[.id]) = (label, identity)
+            (privateHalf[.label], privateHalf[.id]) = (label, identity)
+            try create(publicHalf, privateHalf)
+        }
     }
 
     private static var transportIdentityBytes: Int { 16 }

@@ -44,11 +44,14 @@ extension TokenOperator {
         if let key = try privateTransportKeys().first, let half = try publicHalf(ofTransportKey: key) {
             return TrialTransportKey(privateKey: key, publicKey: half)
         }
-        let pair = try generateKeyPair(
-            .rsaKeyPairGeneration,
-            publicTemplate: TransportTemplate.publicHalf(
-                bits: TransportKeyLimits.minimumBits, isTokenObject: false),
-            privateTemplate: TransportTemplate.privateHalf(isTokenObject: false))
+        let pair = try generate(
+            withBits: TransportKeyLimits.minimumBits, or: TransportKeyLimits.preferredBits
+        ) {
+            try generateKeyPair(
+                .rsaKeyPairGeneration,
+                publicTemplate: TransportTemplate.publicHalf(bits: $0, isTokenObject: false),
+                privateTemplate: TransportTemplate.privateHalf(isTokenObject: false))
+        }
         return TrialTransportKey(
             privateKey: pair.privateKey,
             publicKey: TransportPublicKey(

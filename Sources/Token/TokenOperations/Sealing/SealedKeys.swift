@@ -68,12 +68,14 @@ extension TokenOperator {
     }
 
     private func generateSealedTransportKey() throws {
-        let (publicHalf, privateHalf) = try transportTemplates(
-            SealedTemplates.privateTransportKey(isTokenObject: true), label: SealedTemplates.transportLabel)
-        // Only the public half may be adapted to the token's rules.
-        _ = try TemplateForms.create(publicHalf) {
-            try session.generateKeyPair(
-                .rsaKeyPairGeneration, publicTemplate: $0[0], privateTemplate: privateHalf)
+        try generateTransportPair(
+            SealedTemplates.privateTransportKey(isTokenObject: true), label: SealedTemplates.transportLabel
+        ) { publicHalf, privateHalf in
+            // Only the public half may be adapted to the token's rules.
+            _ = try TemplateForms.create(publicHalf) {
+                try session.generateKeyPair(
+                    .rsaKeyPairGeneration, publicTemplate: $0[0], privateTemplate: privateHalf)
+            }
         }
     }
 

@@ -117,12 +117,14 @@ struct SealingTrials {
     private func transportProblem(_ key: ObjectHandle) throws -> String? {
         var pair: (publicKey: ObjectHandle, privateKey: ObjectHandle)?
         let rejection = try hsm.rejection {
-            pair = try TemplateForms.create(
-                TransportTemplate.publicHalf(bits: TransportKeyLimits.minimumBits, isTokenObject: false)
-            ) {
-                try hsm.session.generateKeyPair(
-                    .rsaKeyPairGeneration, publicTemplate: $0[0],
-                    privateTemplate: SealedTemplates.privateTransportKey(isTokenObject: false))
+            pair = try hsm.generate(
+                withBits: TransportKeyLimits.minimumBits, or: TransportKeyLimits.preferredBits
+            ) { bits in
+                try TemplateForms.create(TransportTemplate.publicHalf(bits: bits, isTokenObject: false)) {
+                    try hsm.session.generateKeyPair(
+                        .rsaKeyPairGeneration, publicTemplate: $0[0],
+                        privateTemplate: SealedTemplates.privateTransportKey(isTokenObject: false))
+                }
             }
         }
         guard let pair else {

@@ -93,10 +93,10 @@ import Testing
         case "padding": key[.allowedMechanisms] = nil
         default: break
         }
-        let (publicHalf, privateHalf) = try bench.endpoint.transportTemplates(
-            key, label: SealedTemplates.transportLabel)
-        _ = try bench.observer.generateKeyPair(
-            .rsaKeyPairGeneration, publicTemplate: publicHalf, privateTemplate: privateHalf)
+        try bench.endpoint.generateTransportPair(key, label: SealedTemplates.transportLabel) {
+            _ = try bench.observer.generateKeyPair(
+                .rsaKeyPairGeneration, publicTemplate: $0, privateTemplate: $1)
+        }
         let fingerprint = try #require(try bench.endpoint.sealedTransportKeys().first).publicKey.fingerprint
         try asOfficer(of: bench) { officer in
             func failure(_ fingerprint: String) throws -> EndpointFailure.Kind? {

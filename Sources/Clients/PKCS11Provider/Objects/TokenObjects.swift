@@ -280,8 +280,8 @@ extension Library {
     // MARK: Public keys
 
     /// Attributes of PKCS#11 v2.40, which older tokens reject. The application has no handle to copy or destroy the
-    /// session object with.
-    private static let irrelevantToUse = [CKA.COPYABLE, CKA.DESTROYABLE, UInt64(CKA_PUBLIC_KEY_INFO)]
+    /// session object with. Some HSMs allow each CKA_ID only once, and every application has its own object.
+    private static let irrelevantToUse = [CKA.COPYABLE, CKA.DESTROYABLE, UInt64(CKA_PUBLIC_KEY_INFO), CKA.ID]
 
     /// The source to work with: a public key of the cluster stands on no token, and is made a session object there.
     func usable(_ source: KeySource, in view: DirectoryView) -> KeySource {

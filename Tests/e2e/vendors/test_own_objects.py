@@ -1,0 +1,34 @@
+"""The objects that the cluster creates for its own use ask no more of an HSM than the application's objects do."""
+
+import pytest
+
+from e2e.support.session import outcome, software_encrypt
+from e2e.vendors.cms import BLOCK, connect, direct
+from e2e.vendors.test_policies import TWO, hsms
+
+pytestmark = pytest.mark.short
+
+
+@hsms(dict.fromkeys(TWO, "unique-id"))
+def test_public_key_works_beside_an_object_with_its_id(cluster):
+    cms = connect(cluster)
+    public, private = cms.generate_pair("pair")
+    signature = cms.sign(private)
+    # This stands for an adopted original, or for the object of another application that uses the public key.
+    for name in TWO:
+        with direct(cluster, name) as token:
+            token.generate("other", ID=b"pair")
+    assert outcome(cms.verify, "ECDSA", public, signature) == "OK"
+    assert cms.get(public, "ID") == b"pair"
+
+
+@hsms(TWO | {"hsm-b": "no-rsa3072"})
+def test_hsm_without_the_usual_size_of_transport_key_receives_keys(cluster):
+    cms, secret = connect(cluster), bytes(range(32))
+    key = cms.import_key("key", secret, ENCRYPT=True)
+    generated = [cms.generate(f"CMS MK 0{number}", ENCRYPT=True, DERIVE=True) for number in range(1, 5)]
+    blocks = list(map(cms.encrypt, generated))
+    cluster.cli("endpoints", "drain", "hsm-a", "--yes")
+    cluster.order("hsm-a", "C_EncryptInit 0x30")
+    assert cms.encrypt(key) == software_encrypt(secret, BLOCK)
+    assert list(map(cms.encrypt, generated)) == blocks

@@ -138,7 +138,7 @@ extension DataWorker {
         possible +=
             TemplateDefaults.protection + (keyType == CKK.RSA ? [CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] : [])
         let inherits: Bool =
-            row.map { inheritingDerivations.contains($0.type) } == true
+            row.map { MechanismTable.inheritingDerivations.contains($0.type) } == true
         let objectClass: UInt64 = template[.objectClass].map { UInt64($0.rawValue) } ?? CKO.SECRET_KEY
         return defaults.attributes(origin, objectClass, isRSA: keyType == CKK.RSA).filter {
             !template.types.contains(AttributeType(UInt($0.type))) && !(inherits && $0.removesProtection)

@@ -78,10 +78,6 @@ struct SessionKeyRules {
 }
 
 extension DataWorker {
-    /// The derivations whose result inherits the protection of its sources.
-    static let inheritingDerivations: ClosedRange<UInt64> =
-        CKM.CONCATENATE_BASE_AND_KEY...CKM.EXTRACT_KEY_FROM_KEY
-
     func checkSessionKeys(of operation: OperationWire.Operation, _ client: DataClient) throws(DataRefusal) {
         guard templateDefaults != nil else { return }
         for (reference, role) in operation.keyRoles {
@@ -107,7 +103,7 @@ extension DataWorker {
             return rules
         }
         var rules: SessionKeyRules = SessionKeyRules(template + defaultsAdded(at: index))
-        if let type = operation.mechanism?.type, Self.inheritingDerivations.contains(type) {
+        if let type = operation.mechanism?.type, MechanismTable.inheritingDerivations.contains(type) {
             for source in operation.objects { rules.apply(client.owned(source)?.rules.protection ?? []) }
         }
         return rules

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.makes.variants import RSA1024, RSA2048
 from e2e.support.commands import rounds, wait_for
-from e2e.support.cryptoki import Words
+from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
 from e2e.vendors.cms import attempt, ceremony, connect, destroy_transport_key, direct
 from e2e.vendors.test_defaults import add
@@ -173,6 +173,17 @@ def test_status_knows_that_the_transport_keys_are_lost(cluster):
 @hsms({"hsm-a": "no-export no-cmac", "hsm-b": ""})
 def test_session_keys_are_generated_where_they_can_be_wrapped(cluster):
     check_macs_of_generated_keys(connect(cluster))
+
+
+@pytest.mark.short
+@hsms(TWO | {"hsm-b": "des-unlisted"})
+def test_key_type_that_one_hsm_lacks_is_derived_from_a_session_key(cluster):
+    cms, derivation = connect(cluster), Mechanism("AES_ECB_ENCRYPT_DATA", (2 * BLOCK, 32))
+    cluster.order("hsm-a", "distance 5")
+    for _ in range(20):
+        base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
+        assert cms.code("C_DeriveKey", derivation, base, AES | {"KEY_TYPE": "CKK_DES3"}, Words()) == "CKR_OK"
+        time.sleep(ROTATION_SECONDS)
 
 
 def only_first_endpoint(_, configuration):

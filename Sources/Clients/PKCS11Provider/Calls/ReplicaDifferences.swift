@@ -27,12 +27,17 @@ struct KeyUse {
     private var derivesReadableKey = false
     /// The derived key could carry the value of its base out of the HSM.
     private var derivesExtractableKey = false
+    /// The protection of its keys can be the reason for rejecting the template of the new key.
+    private var inheritsProtection: Bool = false
 
     /// Nil if the operation neither computes with a key nor creates one.
     init?(_ operation: Operation) {
         switch operation {
-        case .derive(_, _, let template), .deriveValue(_, _, let template):
+        case .derive(_, let mechanism, let template), .deriveValue(_, let mechanism, let template):
             permission = CKA.DERIVE
+            inheritsProtection =
+                MechanismTable.inheritingDerivations.contains(mechanism.type)
+                || VendorMechanism.numbers.contains(mechanism.type)
             derivesReadableKey = SessionObject.maybeRead(template)
             derivesExtractableKey = template.bool(CKA_EXTRACTABLE) != false
         case .wrap: permission = CKA.WRAP
@@ -52,10 +57,17 @@ struct KeyUse {
         if reply.returnValue == CKR.FUNCTION_NOT_SUPPORTED { return .policy }
         let isAboutTemplate = Self.templateCodes.contains(reply.returnValue)
         if isAboutTemplate, derivesReadableKey { return .policy }
+        if isAboutTemplate, permission == CKA.DERIVE || permission == CKA.UNWRAP, !inheritsProtection {
+            let isFinal: Bool =
+                keys.first.map { isRestricted($0, isFirst: true, passesOnValue: false) } == true
+            return isFinal ? nil : .policy
+        }
         guard isAboutTemplate || Classification.policyValues.contains(reply.returnValue),
             keys.contains(where: { $0.dependsOnReplica })
                 || keys.enumerated().allSatisfy({ isPermitted($1, isFirst: $0 == 0) }),
-            !keys.enumerated().contains(where: { isRestricted($1, isFirst: $0 == 0) })
+            !keys.enumerated().contains(where: {
+                isRestricted($1, isFirst: $0 == 0, passesOnValue: $0 > 0 || derivesExtractableKey)
+            })
         else { return nil }
         return permission == CKA.DERIVE && !isAboutTemplate && !keys[0].isSessionKey ? .replica : .policy
     }
@@ -69,15 +81,18 @@ struct KeyUse {
     }
 
     /// Whether the template of a session key may forbid this use.
-    private func isRestricted(_ key: KeySource, isFirst: Bool) -> Bool {
+    private func isRestricted(_ key: KeySource, isFirst: Bool, passesOnValue: Bool) -> Bool {
         guard case .session(let object) = key else { return false }
         let recipe = object.recipe.withLock { $0 }
-        if case .copy(let original, _) = recipe, isRestricted(original, isFirst: isFirst) { return true }
+        if case .copy(let original, _) = recipe,
+            isRestricted(original, isFirst: isFirst, passesOnValue: passesOnValue)
+        {
+            return true
+        }
         let template = recipe.template
         if template.contains(where: { Self.complexRestrictions.contains($0.type) }) { return true }
         if isFirst, let permission, template.bool(CK_ATTRIBUTE_TYPE(permission)) == false { return true }
-        let mayPassOnValue = !isFirst || derivesExtractableKey
-        return mayPassOnValue
+        return passesOnValue
             && (template.bool(CKA_EXTRACTABLE) == false || template.bool(CKA_WRAP_WITH_TRUSTED) == true)
     }
 }

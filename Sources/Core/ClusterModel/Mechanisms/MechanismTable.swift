@@ -17,6 +17,10 @@ package enum MechanismTable {
 
     package static func row(_ type: UInt64) -> Row? { positions[type].map { rows[$0] } }
 
+    /// The derivations whose result inherits the protection of its sources.
+    package static let inheritingDerivations: ClosedRange<UInt64> =
+        CKM.CONCATENATE_BASE_AND_KEY...CKM.EXTRACT_KEY_FROM_KEY
+
     /// Whether an HSM that does not list a mechanism may be asked for it. The lists alone decide which keys can be
     /// generated, and which HSMs serve CKM_AES_KEY_WRAP_PAD, whose meaning depends on the vendor.
     package static func mayWorkUnlisted(_ type: UInt64) -> Bool {

@@ -30,6 +30,9 @@ final class RefusalProbes: Sendable {
     /// The HSMs that have served their latest such call, in spite of their records.
     func hsms(serving subject: Subject) -> [String] { hsms(subject) { $0 == .serves } }
 
+    /// The HSMs that have not served their latest such call.
+    func hsms(refusing subject: Subject) -> [String] { hsms(subject) { $0 != .serves } }
+
     /// The HSMs whose next probe is not due. A probe counts only once it has ended, because the calls that run beside
     /// it would otherwise be unchecked.
     func hsms(probedFor subject: Subject, justBefore now: Instant) -> [String] {

@@ -226,16 +226,25 @@ package final class RouteTable: Sendable {
         }
     }
 
-    /// The routes to the HSMs that are not expected to create a session key with this operation.
+    /// The routes to the HSMs that are known not to create a session key with this operation. A mechanism list is not
+    /// enough for that, because the HSM that omits the mechanism may be the only one that can use the key.
     /// - Parameter isCompared: The key is derived from a master key, so its calls would wait for every HSM.
     package func routes(ruledOutFor operation: Operation, _ variant: KeyVariant?, isCompared: Bool)
         -> EndpointSet
     {
         guard let use = operation.use else { return EndpointSet() }
         let subject: RefusalProbes.Subject = RefusalProbes.Subject(use: use, variant: variant)
-        let lacking: EndpointSet = routes(lacking: subject)
+        let lacking: EndpointSet = routes(omitting: use.mechanism)
+            .intersection(routes(toHSMs: probes.hsms(refusing: subject)))
         guard isCompared else { return lacking }
         return lacking.union(routes(routes(refusing: subject, isFromMasterKey: true), stillRefusing: subject))
+    }
+
+    /// Records that an HSM has not created a session key again, because it does not know the operation's mechanism.
+    package func noteMissing(_ operation: Operation, _ variant: KeyVariant?, on route: Int, at now: Instant) {
+        guard let use = operation.use, routes(omitting: use.mechanism).contains(route) else { return }
+        probes.noteMissing(
+            RefusalProbes.Subject(use: use, variant: variant), on: endpoint(of: route).name, at: now)
     }
 
     func routes(_ refusing: EndpointSet, stillRefusing subject: RefusalProbes.Subject) -> EndpointSet {

@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 from cryptography.hazmat.primitives.ciphers import algorithms, modes
+from cryptography.hazmat.primitives.cmac import CMAC
 
 from e2e.makes.calls import compute, encrypted
 from e2e.pkcs11 import table
@@ -60,6 +61,22 @@ def test_session_key_derives_with_a_mechanism_that_no_hsm_lists(cluster):
     base = cms.create("base", **AES, TOKEN=False, VALUE=SECRET, DERIVE=True)
     card = cms("C_DeriveKey", CBC_DERIVATION, base, AES | {"VALUE_LEN": 16, "ENCRYPT": True}, Words())
     assert cms.encrypt(card, BLOCK) == software_encrypt(software_encrypt(SECRET))
+
+
+@hsms({"hsm-a": "no-cmac", "hsm-b": "short-list"})
+def test_derived_key_reaches_the_hsm_that_can_use_it(cluster):
+    cms = connect(cluster)
+    key = cms.import_key("key", SECRET, DERIVE=True)
+    card = cms("C_DeriveKey", CBC_DERIVATION, key, AES | {"VALUE_LEN": 16, "SIGN": True}, Words())
+    mac = CMAC(algorithms.AES(software_encrypt(SECRET)))
+    mac.update(BLOCK)
+    assert cms.use("Sign", "AES_CMAC", card, BLOCK) == mac.finalize()
+
+
+@hsms({"hsm-a": "no-ctr", "hsm-b": "no-ctr", "hsm-c": "short-list"})
+def test_master_key_call_reaches_the_hsm_that_does_not_list_it(cluster):
+    cms = connect(cluster)
+    assert count(cms, cms.import_key("CMS MK 01", SECRET, ENCRYPT=True, DERIVE=True)) == COUNTER_TEXT
 
 
 @hsms(TWO | {"hsm-b": "short-list"})

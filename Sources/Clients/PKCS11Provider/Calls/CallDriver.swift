@@ -235,6 +235,8 @@ struct CallDriver<Plan: CallPlan> {
             request.key?.isPackageDisputed.store(false, ordering: .relaxed)
         case (.sessionKey, .unsuitable(_, let error, _)) where error.failure == .disputedPackage:
             request.key?.isPackageDisputed.store(true, ordering: .relaxed)
+        case (.sessionKey, _) where reply.origin == .module && CKR.deniesMechanism(reply.returnValue):
+            if let key = request.key { view.noteMissingMechanism(of: key, on: route, at: now) }
         case (.login, _), (.sessionKey, _): break
         case (_, .success):
             do throws(CallError) {

@@ -76,6 +76,19 @@ extension DirectoryView {
         keys.reduce(.all) { $0.intersection(holders(of: $1)) }
     }
 
+    /// Keeps later calls with such keys away from an HSM that has proved to lack the mechanism which creates them.
+    func noteMissingMechanism(of object: SessionObject, on route: Int, at now: Instant) {
+        guard let (creation, base) = refusableCreation(by: object.recipe.withLock { $0 }) else { return }
+        table.noteMissing(creation, variant(of: base), on: route, at: now)
+    }
+
+    /// The operation of a recipe and its first key. Nil unless some HSM is expected to refuse its mechanism.
+    private func refusableCreation(by recipe: Recipe) -> (Operation, base: KeySource)? {
+        guard table.hasRefusals(of: recipe.mechanism?.mechanism.type), let base = recipe.sources.first
+        else { return nil }
+        return recipe.operation(ObjectReference.placeholders(recipe.sources.count)).map { ($0, base) }
+    }
+
     private func holders(of key: KeySource) -> EndpointSet {
         switch key {
         case .token(let number): return holders(of: number)
@@ -88,9 +101,7 @@ extension DirectoryView {
                 creators = creators.intersection(
                     isRedefined(mechanism) ? EndpointSet() : table.routes(offering: mechanism.mechanism.type))
             }
-            if table.hasRefusals(of: recipe.mechanism?.mechanism.type), let base = recipe.sources.first,
-                let creation = recipe.operation(ObjectReference.placeholders(recipe.sources.count))
-            {
+            if let (creation, base) = refusableCreation(by: recipe) {
                 let isCompared: Bool = if case .derive = recipe { checksMasterKey([base]) } else { false }
                 creators = table.narrowing(
                     creators,

@@ -137,8 +137,13 @@ package struct Call: Sendable {
         ruledOut = table.routes(refusing, stillRefusing: subject)
         var asked: EndpointSet = table.narrowing(eligible, without: ruledOut).union(resumed)
         // A multi-part operation cannot take up another HSM after its beginning.
-        if resumed.isEmpty, table.router.deviceCount(asked) == 1 {
-            let due: EndpointSet = table.router.ready(among: eligible).subtracting(asked).subtracting(probed)
+        let isAlone: Bool = table.router.deviceCount(asked) == 1
+        if resumed.isEmpty, isAlone || !lacking.isEmpty {
+            // An HSM that has never been asked may serve what all that list the mechanism refuse.
+            let due: EndpointSet = table.router.ready(
+                among: isAlone ? eligible : eligible.intersection(lacking)
+            )
+            .subtracting(asked).subtracting(probed)
             asked = asked.union(eligible.intersection(table.router.devices(due)))
         }
         eligible = asked

@@ -49,7 +49,7 @@ struct RefusalHistory {
         routes { entry in
             guard let reply: ErrorReply = entry.error?.reply, reply.origin == .module, entry.cause != .key
             else { return false }
-            return [CKR.MECHANISM_INVALID, CKR.FUNCTION_NOT_SUPPORTED].contains(reply.returnValue)
+            return CKR.deniesMechanism(reply.returnValue)
         }
     }
 

@@ -290,6 +290,10 @@ extension CKR {
         value == KEY_UNEXTRACTABLE || mayShowLackOfCapability(value)
     }
 
+    package static func deniesMechanism(_ value: UInt64) -> Bool {
+        value == MECHANISM_INVALID || value == FUNCTION_NOT_SUPPORTED
+    }
+
     package static func isAboutLength(_ value: UInt64) -> Bool {
         value == DATA_LEN_RANGE || value == ENCRYPTED_DATA_LEN_RANGE
     }

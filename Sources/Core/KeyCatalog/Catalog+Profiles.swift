@@ -54,11 +54,11 @@ extension Catalog {
 
     func shareWrap(_ source: EndpointName, _ target: EndpointName, forPair isPair: Bool) -> Bool {
         guard shareHash(source, target) else { return false }
-        guard isPair else { return true }
         guard let ways = endpoints[source]?.transportKey, let opened = endpoints[target]?.transportKey else {
             return true
         }
-        return ways.sharesPrivateKeyWrap(with: opened)
+        return profile(of: source).wraps(for: opened, having: ways)
+            && (!isPair || ways.sharesPrivateKeyWrap(with: opened))
     }
 
     /// Why there can be no master key of this algorithm, whichever endpoints are in service; nil when there can.

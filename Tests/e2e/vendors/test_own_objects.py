@@ -32,3 +32,13 @@ def test_hsm_without_the_usual_size_of_transport_key_receives_keys(cluster):
     cluster.order("hsm-a", "C_EncryptInit 0x30")
     assert cms.encrypt(key) == software_encrypt(secret, BLOCK)
     assert list(map(cms.encrypt, generated)) == blocks
+
+
+@hsms(TWO | {"hsm-b": "no-rsa3072"})
+def test_qualify_names_the_transport_key_that_an_hsm_cannot_use(cluster):
+    def report(name):
+        return cluster.cli("endpoints", "qualify", name, "--key-type=rsa3072").text
+
+    assert "exchange with hsm-a: restricted: no key can be copied to it directly" in report("hsm-b")
+    assert "exchange with" not in report("hsm-a")
+    assert outcome(connect(cluster).generate, "CMS MK 01", ENCRYPT=True, DERIVE=True) == "OK"

@@ -127,7 +127,12 @@ extension ClusterEndpoints {
         profile.keys = catalog.profile(of: name).keys
         if plan != nil { steps += Self.keyTypeSteps(findings, profile) }
         steps += findings.problems
-        if isDetailed, let own = found.destination { steps += Self.exchangeSteps(name, own, catalog) }
+        if isDetailed, let own = found.destination {
+            var measured: EndpointProfile = profile
+            // The catalog has no record of an HSM that has not been added.
+            if !isMember { measured.keys = findings.entries }
+            steps += Self.exchangeSteps(name, own, measured, catalog)
+        }
         if isDetailed { steps.append(Self.cleanupStep(profile, leftovers: findings.leftovers)) }
         steps.append(policyStep(name, profile, catalog, isMember: isMember))
         if let error = found.fullError {
@@ -250,12 +255,19 @@ extension ClusterEndpoints {
     }
 
     /// Names the endpoints with which the HSM has no common way to wrap keys, although both may wrap them.
-    private static func exchangeSteps(_ name: EndpointName, _ own: TransportPublicKey, _ catalog: Catalog)
-        -> [EndpointCheck.Step]
-    {
+    private static func exchangeSteps(
+        _ name: EndpointName, _ own: TransportPublicKey, _ profile: EndpointProfile, _ catalog: Catalog
+    ) -> [EndpointCheck.Step] {
         catalog.presentEndpoints.compactMap { other in
             guard other != name, let theirs = catalog.endpoints[other]?.transportKey else { return nil }
             let sharesHash: Bool = theirs.sharesHash(with: own)
+            if sharesHash, !profile.wraps(for: theirs, having: own) {
+                return .init(
+                    "exchange with \(other)", .restricted,
+                    detail: "no key can be copied to it directly, because its transport key has "
+                        + "\(theirs.modulus.count * 8) bits and this HSM refuses such RSA keys",
+                    whatToDo: "Allow RSA keys of that size if this HSM is to export keys.")
+            }
             guard !sharesHash || !own.sharesPrivateKeyWrap(with: theirs) else { return nil }
             return .init(
                 "exchange with \(other)", .restricted,

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.makes.variants import RSA1024, RSA2048
 from e2e.support.commands import rounds, wait_for
-from e2e.support.cryptoki import Mechanism, Words
+from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome, software_encrypt
 from e2e.vendors.cms import attempt, ceremony, connect, destroy_transport_key, direct
 from e2e.vendors.test_defaults import add
@@ -183,6 +183,24 @@ def test_key_type_that_one_hsm_lacks_is_derived_from_a_session_key(cluster):
     for _ in range(20):
         base = cms.create("base", **AES, TOKEN=False, VALUE=BLOCK, DERIVE=True)
         assert cms.code("C_DeriveKey", derivation, base, AES | {"KEY_TYPE": "CKK_DES3"}, Words()) == "CKR_OK"
+        time.sleep(ROTATION_SECONDS)
+
+
+@pytest.mark.short
+@hsms(TWO | {"hsm-b": "session-local-objects"})
+def test_keys_of_several_sessions_work_beside_an_hsm_that_hides_them(cluster):
+    first = connect(cluster)
+    second, secret = first.another(), bytes(range(32))
+    cluster.order("hsm-a", "distance 5")
+    for _ in range(10):
+        wrapping = first.create("wrapping", **AES, TOKEN=False, VALUE=secret, WRAP=True, ENCRYPT=True)
+        key = second.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+        assert first.wrap(wrapping, key) == aes_key_wrap(secret, BLOCK)
+        for session in first, second:
+            session("C_EncryptInit", Mechanism("AES_ECB"), wrapping)
+            assert session("C_EncryptUpdate", BLOCK, Buffer(16)) == software_encrypt(secret)
+        for session in first, second:
+            session("C_EncryptFinal", Buffer(16))
         time.sleep(ROTATION_SECONDS)
 
 

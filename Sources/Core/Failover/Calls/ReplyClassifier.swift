@@ -190,6 +190,10 @@ struct ReplyClassifier {
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):
             let isFinal: Bool = isLimitedByMechanism && reply.reason == OperationReply.unsupportedKey
             return .unsuitable(.unsuitable, CallError(isFinal ? .missingMechanism : .deviceError), .low)
+        // The HSM hides session keys from other sessions, so it cannot combine them or use one twice at a time.
+        case (.operation, CKR.FUNCTION_NOT_SUPPORTED) where isFromHost && reply.reason != nil,
+            (.streamBegin, CKR.FUNCTION_NOT_SUPPORTED) where isFromHost && reply.reason != nil:
+            return .refused(error, .low)
         // The token host has been restarted.
         case (.change(hasValue: true), CKR.OBJECT_HANDLE_INVALID):
             return .failed(AttemptOutcome(.staleSession, value), error)

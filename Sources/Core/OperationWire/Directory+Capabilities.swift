@@ -11,10 +11,13 @@ extension Directory.Endpoint {
     ) {
         let entries: [KeyCapabilities] = profile.keys ?? []
         self.rank = rank ?? .max
+        // Session keys are drawn to an HSM that imports none, and would be lost with one that is being emptied.
+        var intact: EndpointProfile = profile
+        intact.restrictions = profile.policies
         importsKeys =
-            sharesWraps && profile.allows(.import, .defaultMasterKey)
+            sharesWraps && intact.allows(.import, .defaultMasterKey)
             && !entries.contains {
-                profile.allows(.generate, $0.variant) && !profile.allows(.import, $0.variant)
+                intact.allows(.generate, $0.variant) && !intact.allows(.import, $0.variant)
             }
         revealsKeys =
             profile.restrictions != nil && profile.level == .derives && !profile.has(.noReadableKeys)

@@ -84,7 +84,7 @@ package struct Directory: Hashable, Sendable {
         package var make: UInt64 = 0
         /// Lower for an HSM that was measured earlier; the highest value if it has not been.
         package var rank: UInt64 = .max
-        /// False if it could generate some session key itself that it cannot receive from another HSM.
+        /// False if its make could generate some session key itself that it cannot receive from another HSM.
         package var importsKeys: Bool = true
         /// It has shown that it lets applications read the value of a key that is not sensitive.
         package var revealsKeys: Bool = false

@@ -54,6 +54,14 @@ def await_storage_key(cluster, names):
     eventually(lambda: [sorted(state["replicas"]) for state in cluster.call("/v1/key-states")[1]], [sorted(names)])
 
 
+def connect_with_storage_key(cluster, names):
+    """An application whose first session key has made the cluster create the storage key on these HSMs."""
+    cms = connect(cluster)
+    cms.aes(TOKEN=False)
+    await_storage_key(cluster, names)
+    return cms
+
+
 def requests(cluster, function, action):
     """How often hsm-b receives the function during the action."""
     before = cluster.calls("hsm-b").count(function)

@@ -10,7 +10,7 @@ from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, outcome
-from e2e.vendors.cms import attempt, await_storage_key, connect, destroy_transport_key
+from e2e.vendors.cms import attempt, connect, connect_with_storage_key, destroy_transport_key
 from e2e.vendors.test_policies import TWO, hsms
 
 
@@ -45,9 +45,7 @@ def test_brief_refusal_does_not_stay_in_the_record(cluster):
 @pytest.mark.short
 @hsms(TWO)
 def test_invalid_template_is_not_repeated_on_a_failing_hsm(cluster):
-    cms = connect(cluster)
-    cms.aes(TOKEN=False)
-    await_storage_key(cluster, TWO)
+    cms = connect_with_storage_key(cluster, TWO)
     cluster.order("hsm-a", "operations 0x30")
     for _ in range(3):
         before = cluster.calls("hsm-a").count("C_GenerateKey")

@@ -13,7 +13,7 @@ from e2e.makes.scenario import ROTATION_SECONDS
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
-from e2e.vendors.cms import await_storage_key, connect, destroy_transport_key
+from e2e.vendors.cms import await_storage_key, connect, connect_with_storage_key, destroy_transport_key
 from e2e.vendors.test_capabilities import check_macs_of_generated_keys, only_first_endpoint
 from e2e.vendors.test_policies import THREE, TWO, hsms
 
@@ -289,10 +289,7 @@ def test_hsms_whose_trials_differ_are_different_makes(cluster):
 @pytest.mark.long
 @hsms(TWO)
 def test_session_keys_are_not_generated_on_an_hsm_that_has_lost_its_transport_key(cluster):
-    cms = connect(cluster)
-    # The first key makes the cluster create the storage key.
-    cms.aes(TOKEN=False)
-    await_storage_key(cluster, TWO)
+    cms = connect_with_storage_key(cluster, TWO)
     destroy_transport_key(cluster, "hsm-a")
     keys = []
     for _ in range(10):
@@ -306,9 +303,7 @@ def test_session_keys_are_not_generated_on_an_hsm_that_has_lost_its_transport_ke
 @pytest.mark.long
 @hsms(TWO)
 def test_session_key_waits_for_the_busy_hsm_that_can_package_it(cluster):
-    cms = connect(cluster)
-    cms.aes(TOKEN=False)
-    await_storage_key(cluster, TWO)
+    cms = connect_with_storage_key(cluster, TWO)
     # The application's wait for the storage key ends five seconds after its first key.
     time.sleep(5)
     destroy_transport_key(cluster, "hsm-a")
@@ -318,6 +313,20 @@ def test_session_key_waits_for_the_busy_hsm_that_can_package_it(cluster):
         (recovery := threading.Timer(0.5, cluster.order, ["hsm-b"])).start()
         keys.append(cms.aes(TOKEN=False, ENCRYPT=True))
         recovery.join()
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.find("any")
+    assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 5
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "", "hsm-b": "no-plain-import"}, change=only_first_endpoint)
+def test_session_keys_are_not_drawn_to_an_oldest_hsm_that_has_lost_its_transport_key(cluster):
+    add_younger(cluster, "hsm-b")
+    cms = connect_with_storage_key(cluster, TWO)
+    destroy_transport_key(cluster, "hsm-a")
+    assert "lost its transport key" in cluster.cli("endpoints", "check", "hsm-a", ok=None).text
+    cms.find("any")
+    keys = [cms.aes(TOKEN=False, ENCRYPT=True) for _ in range(5)]
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     cms.find("any")
     assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 5

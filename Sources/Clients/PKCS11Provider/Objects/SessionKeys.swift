@@ -44,9 +44,6 @@ struct GenerationHistory {
 extension Library {
     private typealias GeneratedKey = (objects: [SessionObject], route: Int, isPackaged: Bool)
 
-    /// What to do if the token hosts cannot package a key at the moment.
-    private enum Deferral { case wait, fail, omitPackage }
-
     private static let packagePatience = Duration.seconds(5)
     /// The same once packaging has worked. The HSMs that can do it are then probably only busy.
     private static let renewedPatience: Duration = .seconds(2)
@@ -80,8 +77,9 @@ extension Library {
                 !view.table.endpoint(of: $0).importsKeys
                     && view.table.make(of: $0) != view.table.make(of: made.route)
             }
-            let deferral: Deferral = !made.isPackaged ? .wait : isUnreachable ? .omitPackage : .fail
-            guard let next = try? generate(generation, by: other, deferral) else { break }
+            guard !made.isPackaged || isUnreachable,
+                let next = try? generate(generation, by: other, awaitsPackage: !made.isPackaged)
+            else { break }
             for object in exchange(&made, with: next).objects {
                 _ = objects.remove(object.handle)
                 // An HSM that allows each CKA_ID only once could not restore the new key beside it.
@@ -126,7 +124,7 @@ extension Library {
         return best == eligible ? nil : best
     }
 
-    private func generate(_ generation: KeyGeneration, by call: ProviderCall, _ deferral: Deferral = .wait)
+    private func generate(_ generation: KeyGeneration, by call: ProviderCall, awaitsPackage: Bool = true)
         throws(Refusal) -> GeneratedKey
     {
         var made: [SessionObject] = []
@@ -134,7 +132,7 @@ extension Library {
             for template in generation.templates {
                 made.append(try addObject(owner: call.session, recipe: .generated(template: template)))
             }
-            let done = try request(generation, by: call, deferral)
+            let done = try request(generation, by: call, awaitsPackage: awaitsPackage)
             try place(made, done, of: call.view)
             var isPackaged: Bool = false
             if case .packaged(_, _, let packages) = done.reply.body {
@@ -163,18 +161,17 @@ extension Library {
 
     /// A token host defers the request if it cannot package a key at the moment. A key without a package is accepted
     /// only when all HSMs have done that.
-    private func request(_ generation: KeyGeneration, by call: ProviderCall, _ deferral: Deferral)
-        throws(Refusal)
-        -> CompletedCall
+    private func request(_ generation: KeyGeneration, by call: ProviderCall, awaitsPackage: Bool)
+        throws(Refusal) -> CompletedCall
     {
-        var mayDefer: Bool = deferral != .omitPackage
+        var mayDefer: Bool = awaitsPackage
         while !generation.mechanism.generatesDomainParameters {
             do throws(Refusal) {
                 return try perform(call) { [mayDefer] _ in .generatePackaged(generation, mayDefer: mayDefer) }
             } catch {
                 // Older token hosts do not know packages.
                 if error == .unsupported { break }
-                guard error.failure == .deferred, deferral == .wait else { throw error }
+                guard error.failure == .deferred, awaitsPackage else { throw error }
                 mayDefer = waitForPackaging(
                     of: generation.mechanism.type, on: call.view.endpoints.map { $0.name })
             }

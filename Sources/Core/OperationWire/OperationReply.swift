@@ -114,6 +114,11 @@ package struct OperationReply: Hashable, Sendable {
     /// The reason if a session key can never be restored on an HSM. It must not change either.
     package static let unsupportedKey: String = "the HSM cannot import this session key"
 
+    /// The reasons of an HSM that hides session keys from other sessions. They must not change either.
+    package static let sessionInUse: String =
+        "the HSM runs one operation at a time with the keys of a session"
+    package static let separateSessions: String = "the HSM cannot combine the keys of different sessions"
+
     /// Replaces an unchecked result whose master key is still being proved. Older callers take it for a device error.
     package static func pendingProof(number: UInt64) -> OperationReply {
         var reply = OperationReply(number: number, returnValue: CKR.DEVICE_ERROR, origin: .tokenHost)

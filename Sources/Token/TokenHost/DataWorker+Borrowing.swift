@@ -18,8 +18,7 @@ extension DataWorker {
         do {
             return try session.session.turn.take(body)
         } catch let error as PKCS11Error where error.returnValue == .operationActive {
-            throw DataRefusal(
-                .functionNotSupported, "the HSM runs one operation at a time with the keys of a session")
+            throw DataRefusal(.functionNotSupported, OperationReply.sessionInUse)
         }
     }
 
@@ -27,7 +26,7 @@ extension DataWorker {
     func usableHandle(of owned: DataClient.Owned) throws -> ObjectHandle {
         guard let borrowed, !borrowed.session.canUse(owned.handle) else { return owned.handle }
         guard let attributes = owned.publicKey else {
-            throw DataRefusal(.functionNotSupported, "the HSM cannot combine the keys of different sessions")
+            throw DataRefusal(.functionNotSupported, OperationReply.separateSessions)
         }
         let template: Template = try DataTranslation.sessionObject(attributes)
         let copy: ObjectHandle = try create(template, attributes.flattened, in: borrowed)

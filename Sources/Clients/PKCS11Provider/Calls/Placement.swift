@@ -73,7 +73,7 @@ extension DirectoryView {
 
     /// The routes that have all of these keys or can create them, in service or not.
     func holders(of keys: [KeySource]) -> EndpointSet {
-        keys.reduce(.all) { $0.intersection(holders(of: $1)) }
+        keys.reduce(EndpointSet(first: table.routes.count)) { $0.intersection(holders(of: $1)) }
     }
 
     /// Keeps later calls with such keys away from an HSM that has proved to lack the mechanism which creates them.

@@ -136,8 +136,8 @@ package struct Call: Sendable {
         }
         ruledOut = table.routes(refusing, stillRefusing: subject)
         var asked: EndpointSet = table.narrowing(eligible, without: ruledOut).union(resumed)
-        // A multi-part operation cannot take up another HSM after its beginning.
         let isAlone: Bool = table.router.deviceCount(asked) == 1
+        // A multi-part operation cannot take up another HSM after its beginning.
         if resumed.isEmpty, isAlone || !lacking.isEmpty {
             // An HSM that has never been asked may serve what all that list the mechanism refuse.
             let due: EndpointSet = table.router.ready(

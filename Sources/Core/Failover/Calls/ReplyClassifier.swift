@@ -190,9 +190,7 @@ struct ReplyClassifier {
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):
             let isFinal: Bool = isLimitedByMechanism && reply.reason == OperationReply.unsupportedKey
             return .unsuitable(.unsuitable, CallError(isFinal ? .missingMechanism : .deviceError), .low)
-        // The HSM hides session keys from other sessions, so it cannot combine them or use one twice at a time.
-        case (.operation, CKR.FUNCTION_NOT_SUPPORTED) where isFromHost && reply.reason != nil,
-            (.streamBegin, CKR.FUNCTION_NOT_SUPPORTED) where isFromHost && reply.reason != nil:
+        case (.operation, _) where reply.isLimitedToSession, (.streamBegin, _) where reply.isLimitedToSession:
             return .refused(error, .low)
         // The token host has been restarted.
         case (.change(hasValue: true), CKR.OBJECT_HANDLE_INVALID):
@@ -306,6 +304,11 @@ extension CKR {
 extension OperationReply {
     /// A token host of an earlier version could not read the request.
     fileprivate var isFromOutdatedHost: Bool { number == 0 && origin == .tokenHost }
+
+    /// The HSM hides session keys from other sessions, so it cannot combine them or use one twice at a time.
+    fileprivate var isLimitedToSession: Bool {
+        origin == .tokenHost && (reason == Self.sessionInUse || reason == Self.separateSessions)
+    }
 
     fileprivate var isModuleRejection: Bool { origin == .module && CKR.blamesInput(returnValue) }
 }

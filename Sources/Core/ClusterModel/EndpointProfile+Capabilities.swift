@@ -44,13 +44,9 @@ extension EndpointProfile {
         }
     }
 
-    /// False if the HSM lacks RSA keys of the size of another one's transport key, so that it cannot export to that.
-    /// - Parameter own: Its own transport key, which shows that a size works whatever the policy for other keys is.
+    /// False if another HSM's transport key is too large for this one, whose own is `own`.
     package func wraps(for destination: TransportPublicKey, having own: TransportPublicKey) -> Bool {
-        guard own.modulus.count < destination.modulus.count else { return true }
-        let variant: KeyVariant = KeyVariant(
-            .rsa, attributes: [ObjectAttribute(CKA.MODULUS, destination.modulus)])
-        return keys?.refusal(of: .generate, variant) == nil || keys?.refusal(of: .import, variant) == nil
+        !has(.noLargeWrappingKeys) || destination.modulus.count <= own.modulus.count
     }
 
     /// Whether the HSM can have a replica, even if only its vendor's tools can put one there.

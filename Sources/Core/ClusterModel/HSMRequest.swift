@@ -11,7 +11,8 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case packageRandomKey(ObjectPackaging)
     /// List the keys and certificates of other applications.
     case listForeign
-    case describeForeign(ForeignObject, challenge: [UInt8])
+    /// The proof is that of the key in the reply, for which `usesApprovedProof` selects `withApprovedProof`.
+    case describeForeign(ForeignObject, challenge: [UInt8], usesApprovedProof: Bool? = nil)
     /// Copy another application's key to a replica on the same token.
     case adoptObject(ObjectSpecification, from: ForeignKey)
     /// Run the known-answer test with temporary keys. A thorough test is repeated, to find an intermittent fault.

@@ -10,6 +10,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
     case noImport = "no-import"
     case noExport = "no-export"
     case noPrivateExport = "no-private-export"
+    case noLargeWrappingKeys = "no-rsa3072-wrap"
     case noOAEPWithSHA1 = "no-oaep-sha1"
     case alwaysPrivate = "always-private"
     case alwaysModifiable = "always-modifiable"
@@ -37,6 +38,8 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .noTransportKey: "the token has lost its transport key, so no key can be copied to it"
         case .noExport, .noExtractableTokenKeys: "keys cannot be replicated from this HSM"
         case .noPrivateExport: "private keys cannot be replicated from this HSM"
+        case .noLargeWrappingKeys:
+            "keys cannot be replicated from this HSM to one with a larger transport key"
         case .noOAEPWithSHA1: "keys can be exchanged only with HSMs that support RSA-OAEP with SHA-256"
         case .alwaysPrivate: "public keys are created as private objects"
         case .alwaysModifiable: "replicas and the transport key remain modifiable"
@@ -63,6 +66,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .noPrivateExport:
             "Allow private key wrapping (Luna: Key Export mode, which disables cloning of private keys), import the "
                 + "keys, or declare vendor replication with 'hsmcluster endpoints share'."
+        case .noLargeWrappingKeys: "Allow RSA keys of 3,072 bits, or import the keys."
         case .noTransportKey: "Remove and enable the endpoint, which enrols a new transport key."
         case .noTokenKeys: "Log in as a user who may create keys."
         case .noExtractableTokenKeys:

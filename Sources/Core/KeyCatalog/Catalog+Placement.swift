@@ -57,6 +57,13 @@ extension Catalog {
         -> [EndpointName]
     {
         guard shape.isImported ? imports(shape, origin) : generates(shape, origin) else { return [] }
+        return spread(of: shape, from: origin, among: names)
+    }
+
+    /// The same for a key that is already on `origin`, which need not be able to create such keys.
+    package func spread(of shape: KeyShape, from origin: EndpointName, among names: [EndpointName])
+        -> [EndpointName]
+    {
         var reached = [origin]
         var next = 0
         while next < reached.count {
@@ -90,10 +97,18 @@ extension Catalog {
     /// Why the policies of these endpoints keep a new key from having `minimum` replicas. Nil if they do not.
     package func policyObstacle(to shape: KeyShape, minimum: Int, among names: [EndpointName]) -> String? {
         let best = widestReach(of: shape, among: names).count
-        guard best < minimum else { return nil }
+        guard best < minimum, let causes = policyCauses(for: shape, among: names) else { return nil }
+        return
+            "the policies of the available HSMs allow \(best) of the \(minimum) required replicas of \(shape.isImported ? "an imported" : "a generated") "
+            + "key. \(causes) After a policy change, run 'hsmcluster endpoints check'"
+    }
+
+    /// Sentences about the policies that limit the replicas of such a key. Nil if there are none.
+    package func policyCauses(for shape: KeyShape, among names: [EndpointName]) -> String? {
         let needed: [Capability] = shape.isImported ? [.import] : [.generate, .export, .import]
         // These act through the level and the transport key.
-        let indirect: [HSMRestriction] = [.noSessionObjects] + (shape.isImported ? [] : [.noOAEPWithSHA1])
+        let indirect: [HSMRestriction] =
+            [.noSessionObjects] + (shape.isImported ? [] : [.noOAEPWithSHA1, .noLargeWrappingKeys])
         var causes = HSMRestriction.allCases.compactMap { restriction -> String? in
             let affected = names.filter { name in
                 indirect.contains(restriction) && profile(of: name).has(restriction)
@@ -125,10 +140,7 @@ extension Catalog {
             }
         }
         if shape.isSealed { causes += names.compactMap(sealingProblem).map { "\($0). " } }
-        guard !causes.isEmpty else { return nil }
-        return
-            "the policies of the available HSMs allow \(best) of the \(minimum) required replicas of \(shape.isImported ? "an imported" : "a generated") "
-            + "key. " + causes.joined() + "After a policy change, run 'hsmcluster endpoints check'"
+        return causes.isEmpty ? nil : String(causes.joined().dropLast())
     }
 
     /// The master key with this value, if an endpoint lacks it and no HSM can export it. Importing it again repairs it.
@@ -139,13 +151,6 @@ extension Catalog {
             else { return false }
             return presentEndpoints.contains { lacks(key, on: $0) }
         }
-    }
-
-    func shareHash(_ source: EndpointName, _ target: EndpointName) -> Bool {
-        guard let first = endpoints[source]?.transportKey, let second = endpoints[target]?.transportKey else {
-            return true
-        }
-        return first.sharesHash(with: second)
     }
 
     private func supports(_ shape: KeyShape, _ name: EndpointName) -> Bool {

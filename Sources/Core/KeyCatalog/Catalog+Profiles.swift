@@ -53,12 +53,11 @@ extension Catalog {
     }
 
     func shareWrap(_ source: EndpointName, _ target: EndpointName, forPair isPair: Bool) -> Bool {
-        guard shareHash(source, target) else { return false }
-        guard let ways = endpoints[source]?.transportKey, let opened = endpoints[target]?.transportKey else {
+        guard let own = endpoints[source]?.transportKey, let theirs = endpoints[target]?.transportKey else {
             return true
         }
-        return profile(of: source).wraps(for: opened, having: ways)
-            && (!isPair || ways.sharesPrivateKeyWrap(with: opened))
+        return own.sharesHash(with: theirs) && profile(of: source).wraps(for: theirs, having: own)
+            && (!isPair || own.sharesPrivateKeyWrap(with: theirs))
     }
 
     /// Why there can be no master key of this algorithm, whichever endpoints are in service; nil when there can.

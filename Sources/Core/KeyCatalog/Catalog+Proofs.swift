@@ -1,7 +1,6 @@
 import ClusterModel
 
-// All replicas of a secret key must compute the same proof. An HSM that accepts the key but refuses that computation,
-// as FIPS mode does with triple DES encryption, cannot have a verified replica.
+// An HSM that accepts a secret key but refuses the computation of its proof cannot have a verified replica.
 
 extension ApplicationKey {
     /// The computation that proves a block cipher key; nil if the token host has a choice.
@@ -9,7 +8,7 @@ extension ApplicationKey {
         guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof else { return nil }
         let (ecb, cmac): (UInt64, UInt64) =
             cipher.isTripleDES ? (CKM.DES3_ECB, CKM.DES3_CMAC) : (CKM.AES_ECB, CKM.AES_CMAC)
-        return switch proof.uses.first(where: forReplicas.template.flag) {
+        return switch provingAttribute {
         case CKA.ENCRYPT: MechanismUse(ecb, CKF.ENCRYPT)
         case CKA.DECRYPT: MechanismUse(ecb, CKF.DECRYPT)
         case CKA.SIGN: MechanismUse(cmac, CKF.SIGN)

@@ -11,3 +11,10 @@ extension ApplicationKey.Kind {
         }
     }
 }
+
+extension ApplicationKey {
+    /// The command version that all nodes need for this key; nil if that of partitions is enough.
+    package var commandVersion: UInt64? {
+        isProvedByDecryption == true ? Self.proofVersion : kind?.commandVersion
+    }
+}

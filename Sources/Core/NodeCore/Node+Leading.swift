@@ -61,6 +61,7 @@ extension Node {
         view.hasOlderMembers = !members(olderThan: KeyEscrow.sourcesVersion).isEmpty
         view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
+        view.supportsApprovedProofs = supportsApprovedProofs
         stepCustody(.continued(view))
     }
 

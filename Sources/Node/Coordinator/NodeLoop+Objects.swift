@@ -158,6 +158,7 @@ extension NodeLoop {
         _ done: @escaping @Sendable (Result<ClientRequest, EndpointFailure>) -> Void
     ) {
         let targets = snapshot.catalog.importTargets
+        let key: ApplicationKey = snapshot.supportsApprovedProofs ? key.withApprovedProof : key
         var replica = key.forReplicas
         // Only in the default partition does the label select the proof of a master key.
         if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == CKA.LABEL } }

@@ -92,7 +92,17 @@ extension DataWorker {
         if case .copyObject(let reference, _) = operation {
             original = try? ownObject(reference, client).owned
         }
-        let made = try run(owner, maker)
+        let made: [ObjectHandle] = try run(owner) { owner in
+            do {
+                return try maker(owner)
+            } catch let error as PKCS11Error where session == 0 && operation.suppliesValue {
+                // Session 0 has the provider's copies of tokens' public keys.
+                guard EndpointFailure(error, during: "").mayBeRefusal,
+                    let copy = try? owner.session.copyStoredPublicKey(like: operation.templates[0].flattened)
+                else { throw error }
+                return [copy]
+            }
+        }
         let records = zip(made, zip(operation.privacyOfMade, operation.templates)).map { handle, requested in
             let template = requested.1.flattened
             let index: Int = made.firstIndex(of: handle) ?? 0
@@ -124,7 +134,7 @@ extension DataWorker {
         if borrowed != nil {
             owner.look { owner in owner.adopt(records.map(\.handle).filter { !owner.session.canUse($0) }) }
         }
-        // Session 0 has the provider's copies of tokens' public keys. tpm2-pkcs11 stores them without saying so.
+        // tpm2-pkcs11 stores the copies of tokens' public keys without saying so.
         let copies: [ObjectHandle] = records.filter { $0.session == 0 && $0.publicKey != nil }.map(\.handle)
         if !copies.isEmpty { owner.look { $0.adopt(copies) } }
         if let numbers = client.remember(records) { return numbers }

@@ -25,7 +25,7 @@ extension TokenOperator {
         }
     }
 
-    func describe(_ foreign: ForeignObject, challenge: [UInt8]) throws -> HSMReply {
+    func describe(_ foreign: ForeignObject, challenge: [UInt8], usesApprovedProof: Bool) throws -> HSMReply {
         let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
         guard foreign.objectClass >= CKO.PRIVATE_KEY else {
             return .publicObject(
@@ -51,6 +51,7 @@ extension TokenOperator {
             of: object,
             [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS])
         let isExtractable = try session.attribute(.extractable, of: object) == true
+        if usesApprovedProof { key = key.withApprovedProof }
         guard let pair = kind.pair else {
             return .foreignKey(
                 key, try secretProof(object, kind, key, challenge), isExtractable: isExtractable)

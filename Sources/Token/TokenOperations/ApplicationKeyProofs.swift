@@ -66,7 +66,6 @@ extension TokenOperator {
     private func computation(
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey, _ challenge: [UInt8]
     ) throws -> [UInt8] {
-        let uses = asked.template
         guard case .blockCipher(let algorithm) = kind.descriptor.proof else {
             // CKM_SHA256_HMAC; tokens may want a key as long as the digest, so CKM_SHA_1_HMAC for shorter ones.
             let hash: UInt =
@@ -74,16 +73,12 @@ extension TokenOperator {
                 ? UInt(CKM.SHA256_HMAC) : UInt(CKM.SHA_1_HMAC)
             return try session.sign(challenge, with: key, using: Mechanism(MechanismType(rawValue: hash)))
         }
-        if uses.flag(CKA.ENCRYPT) {
-            return try session.encrypt(challenge, with: key, using: algorithm.codebook)
+        return switch asked.provingAttribute {
+        case CKA.ENCRYPT: try session.encrypt(challenge, with: key, using: algorithm.codebook)
+        case CKA.DECRYPT: try session.decrypt(challenge, with: key, using: algorithm.codebook)
+        case CKA.SIGN: try session.sign(challenge, with: key, using: algorithm.cmac)
+        default: try probeByDerivation(key, algorithm, challenge)
         }
-        if uses.flag(CKA.DECRYPT) {
-            return try session.decrypt(challenge, with: key, using: algorithm.codebook)
-        }
-        if uses.flag(CKA.SIGN) {
-            return try session.sign(challenge, with: key, using: algorithm.cmac)
-        }
-        return try probeByDerivation(key, algorithm, challenge)
     }
 
     // MARK: Pairs

@@ -133,7 +133,10 @@ final class TrialRun {
         let exports = try trial("wrap a secret key", .noExport) {
             try generateAndExport(.aes, to: destination)
         }
-        if exports { try tryPrivateExport(to: destination) }
+        if exports {
+            try tryPrivateExport(to: destination)
+            try tryLargerKey(than: destination)
+        }
         result.destination = destination
         result.destination?.wraps = try hsm.wrapsOpened()
         result.profile.keyTypes.sort()
@@ -141,6 +144,16 @@ final class TrialRun {
             var template = WrappingKeyTemplate.publicKey(destination)
             template[.private] = false
             try discard(hsm.session.createObject(template))
+        }
+    }
+
+    /// Other HSMs have transport keys of the preferred size, even if this one could not generate such a key.
+    private func tryLargerKey(than own: TransportPublicKey) throws {
+        guard own.modulus.count < TestVectors.modulus.count else { return }
+        var destination: TransportPublicKey = own
+        (destination.modulus, destination.publicExponent) = (TestVectors.modulus, [1, 0, 1])
+        try trial("wrap for an RSA-3072 key", .noLargeWrappingKeys) {
+            try generateAndExport(.aes, to: destination)
         }
     }
 

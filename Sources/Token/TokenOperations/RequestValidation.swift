@@ -95,7 +95,7 @@ extension EndpointRequest {
         case .checkReplica(let expected, _):
             try validate(.alternativeProofs(expected, expected.alternatives?.map(\.function) ?? []))
         case .packageRandomKey(let packaging): try validate(packaging)
-        case .describeForeign(_, let challenge): try validate(challenge: challenge)
+        case .describeForeign(_, let challenge, _): try validate(challenge: challenge)
         case .adoptObject(let specification, _): try validate(specification)
         }
     }

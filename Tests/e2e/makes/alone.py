@@ -49,9 +49,6 @@ class Make:
         }[step] | NO_TRANSPORT
         if step == "export" and isinstance(variant, Pair):
             obstacles.add("no-private-wrap")
-        # Replicas are compared by encrypting.
-        if variant.type.startswith("DES"):
-            obstacles.add("no-des-encrypt")
         return self.can(variant, "generate") and not obstacles & self.quirks
 
 

@@ -118,10 +118,7 @@ class Scenario:
 
         def is_able(name):
             entry = self.reports[name].get(variant.name)
-            if not entry:
-                return self.makes[name].replicates(variant, step)
-            # These keys may encrypt, so their replicas are verified by encrypting.
-            return entry[step] and {"mechanism": "CKM_DES3_ECB", "function": "encrypt"} not in entry["refusedUses"]
+            return entry[step] if entry else self.makes[name].replicates(variant, step)
 
         return set(filter(is_able, names))
 

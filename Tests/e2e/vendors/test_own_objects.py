@@ -1,12 +1,32 @@
 """The objects that the cluster creates for its own use ask no more of an HSM than the application's objects do."""
 
+from functools import partial
+
 import pytest
 
+from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import outcome, software_encrypt
-from e2e.vendors.cms import BLOCK, connect, direct
+from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
 from e2e.vendors.test_policies import TWO, hsms
 
 pytestmark = pytest.mark.short
+
+P384 = bytes.fromhex("06052b81040022")
+TRIPLE_DES = STORED | {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_DES3", "ENCRYPT": True, "DECRYPT": True}
+# The first example of NIST SP 800-67, revision 1, appendix B.
+DES_KEY = bytes.fromhex("0123456789abcdef23456789abcdef01456789abcdef0123")
+DES_PLAINTEXT, DES_CIPHERTEXT = b"The qufc", bytes.fromhex("a826fd8ce53b855f")
+ADOPT = ["keys", "adopt", "--endpoint", "hsm-a", "--all"]
+
+
+def replicas(outcomes):
+    return {one["object"]["type"]: one["object"].get("replicas") for one in outcomes}
+
+
+def generate_on_p384(token):
+    public = {"LABEL": b"pair", "TOKEN": True, "VERIFY": True, "EC_PARAMS": P384}
+    private = STORED | {"LABEL": b"pair", "SIGN": True, "EXTRACTABLE": True}
+    return token("C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), public, private, Words(), Words())
 
 
 @hsms(dict.fromkeys(TWO, "unique-id"))
@@ -37,8 +57,63 @@ def test_hsm_without_the_usual_size_of_transport_key_receives_keys(cluster):
 @hsms(TWO | {"hsm-b": "no-rsa3072"})
 def test_qualify_names_the_transport_key_that_an_hsm_cannot_use(cluster):
     def report(name):
-        return cluster.cli("endpoints", "qualify", name, "--key-type=rsa3072").text
+        return cluster.cli("endpoints", "qualify", name, "--key-type=master-aes256").text
 
     assert "exchange with hsm-a: restricted: no key can be copied to it directly" in report("hsm-b")
     assert "exchange with" not in report("hsm-a")
     assert outcome(connect(cluster).generate, "CMS MK 01", ENCRYPT=True, DERIVE=True) == "OK"
+
+
+@hsms(TWO | {"hsm-a": "no-rsa3072"})
+def test_adoption_names_the_transport_key_that_an_hsm_cannot_use(cluster):
+    with direct(cluster, "hsm-a") as token:
+        block = token.encrypt(token.generate("data", EXTRACTABLE=True))
+    status, output = attempt(cluster, *ADOPT)
+    assert status == 1
+    assert "hsm-a (no-rsa3072-wrap)" in output
+    assert list(replicas(cluster.json(*ADOPT, "--allow-single-replica")).values()) == [["hsm-a"]]
+    cms = connect(cluster)
+    assert cms.encrypt(cms.key("data")) == block
+
+
+@hsms(dict.fromkeys(TWO, "no-des-encrypt"))
+def test_triple_des_keys_are_replicated_between_hsms_that_only_decrypt(cluster):
+    with direct(cluster, "hsm-a") as token:
+        token.create("adopted", **TRIPLE_DES, VALUE=DES_KEY, EXTRACTABLE=True)
+    assert list(replicas(cluster.json(*ADOPT)).values()) == [list(TWO)]
+    assert [one["object"]["adopted"] for one in cluster.json(*ADOPT[:-1])] == [True]
+    cms = connect(cluster)
+    known = [cms.key("adopted"), cms.create("imported", **TRIPLE_DES, VALUE=DES_KEY)]
+    checked = partial(cms.create, "checked", **TRIPLE_DES, VALUE=DES_KEY)
+    assert outcome(checked, CHECK_VALUE=bytes(3)) == "ATTRIBUTE_VALUE_INVALID"
+    assert outcome(checked, CHECK_VALUE=bytes.fromhex("4eba73")) == "OK"
+    generated = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES, Words())
+    results = []
+    for name in TWO:
+        cluster.json("endpoints", "drain", name, "--yes")
+        cms.find("any")
+        results.append([cms.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) for key in [*known, generated]])
+        cluster.json("endpoints", "enable", name)
+        cluster.await_service()
+    assert results[0] == results[1]
+    assert results[0][:2] == [DES_PLAINTEXT] * 2
+
+
+@hsms(TWO | {"hsm-b": "no-p384"})
+def test_single_replica_is_adopted_before_the_other_hsm_is_known_to_lack_the_curve(cluster):
+    with direct(cluster, "hsm-a") as token:
+        generate_on_p384(token)
+    assert ["hsm-a"] in replicas(cluster.json(*ADOPT, "--allow-single-replica")).values()
+
+
+@hsms(TWO)
+def test_adopted_pair_works_although_no_hsm_creates_its_curve_any_more(cluster):
+    with direct(cluster, "hsm-a") as token:
+        generate_on_p384(token)
+    for name in TWO:
+        cluster.order(name, "vendor no-p384")
+    assert ["hsm-a"] in replicas(cluster.json(*ADOPT, "--allow-single-replica")).values()
+    cms = connect(cluster)
+    public, signature = cms.key("pair", CLASS="CKO_PUBLIC_KEY"), cms.sign(cms.key("pair", CLASS="CKO_PRIVATE_KEY"))
+    assert outcome(cms.verify, "ECDSA", public, signature) == "OK"
+    assert outcome(cms.verify, "ECDSA", public, signature, BLOCK[::-1]) == "SIGNATURE_INVALID"

@@ -125,8 +125,8 @@ extension Library {
         return [ObjectAttribute(type, bytes)].number(type) ?? 0
     }
 
-    /// Compares the check value that the application gives with the real one. A key for a block cipher gets it in any
-    /// case.
+    /// Compares the check value that the application gives with the real one. A key for a block cipher gets it
+    /// whenever an HSM can compute it.
     private func addCheckValue(
         to key: inout ApplicationKey, of source: KeySource, session: UInt64, in view: DirectoryView
     ) throws(Refusal) {
@@ -138,7 +138,18 @@ extension Library {
         if case .token(let number) = source, let original = view.key(number: number) {
             computed = try checkValue(of: original, session: session, in: view)
         } else {
-            computed = try checkValue(of: source, keyType: kind.keyType, session: session, in: view)
+            do throws(Refusal) {
+                computed = try checkValue(of: source, keyType: kind.keyType, session: session, in: view)
+            } catch {
+                // An HSM in FIPS mode stores triple DES keys without encrypting with them.
+                guard !error.isTemporary, error.cause != nil else { throw error }
+                guard let given else { return }
+                guard
+                    case .value(let own)? = try answers(of: source, [type], session: session, in: view).first,
+                    own.count == given.count
+                else { throw error }
+                computed = own
+            }
         }
         guard given == nil || given == computed else { throw Refusal(CKR_ATTRIBUTE_VALUE_INVALID) }
         if !computed.isEmpty { key.template.set(ObjectAttribute(type, computed)) }

@@ -146,7 +146,7 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
 }
 
 extension ManagedKey {
-    fileprivate var typeVersion: UInt64 { application?.kind?.commandVersion ?? 0 }
+    fileprivate var typeVersion: UInt64 { application?.commandVersion ?? 0 }
     fileprivate var title: String { application == nil ? label : "'\(displayName)' (key \(number))" }
     fileprivate var titleWithCheckValue: String { "\(title), KCV \(generated?.proof.keyCheckValue ?? "")" }
 }

@@ -11,7 +11,8 @@ extension KeyCustody {
             case .success(let generate)?: startGeneration(generate, asking)
             case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
             case nil:
-                startObject(application, requestID, asking) { .object(.generate($0), $1) }
+                let key: ApplicationKey = supportsApprovedProofs ? application.withApprovedProof : application
+                startObject(key, requestID, asking) { .object(.generate($0), $1) }
             }
         // First, so that neither an error nor an approval request reveals another partition's object.
         case .change(let number, _)
@@ -81,6 +82,7 @@ extension KeyCustody {
         }
         var (application, order) = (application, objectOrder(requestID, asking))
         if application.needsVersion16 { order.version = CatalogCommand.mechanismVersion }
+        order.version = application.commandVersion ?? order.version
         // An older node would not store it.
         if order.owner == nil { application.isLocalCopy = nil }
         if !catalog.hasKeySafeguards { application.origin = nil }

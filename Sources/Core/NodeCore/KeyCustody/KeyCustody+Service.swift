@@ -17,6 +17,7 @@ struct ObservedView: Sendable {
     /// Every member is known to store them.
     var supportsAlternativeProofs = false
     var supportsCapabilities = false
+    var supportsApprovedProofs: Bool = false
 }
 
 extension ObservedView {

@@ -7,8 +7,11 @@ import KeyCatalog
 extension ManagedKey {
     /// A request that creates no token object, and whose reply `isSameKey(as:)` evaluates.
     package func comparing(with original: ForeignKey) -> EndpointRequest {
-        guard application != nil else { return .examine(original) }
-        return .hsm(.describeForeign(foreignObject(named: original), challenge: challenge))
+        guard let application else { return .examine(original) }
+        return .hsm(
+            .describeForeign(
+                foreignObject(named: original), challenge: challenge,
+                usesApprovedProof: application.isProvedByDecryption))
     }
 
     /// Nil if the reply does not identify the key, as for a master key whose check value the HSM cannot compute.

@@ -89,34 +89,48 @@ extension ClusterEndpoints {
                 throw conflict(with: other, on: name, catalog, requestID)
             }
         }
-        let result = await call(
-            name, .hsm(.describeForeign(object, challenge: requestID.challenge)), within: DiscoveryLimits.call
-        )
+        adopted.replicas = try await copy(
+            object, on: name, request, catalog, minimum: configuration.replicas.minimum, requestID: requestID)
+        return adopted
+    }
+
+    /// Creates the cluster's copy of an object. Returns the endpoints that have a replica, if it is a key.
+    private func copy(
+        _ object: ForeignObject, on name: EndpointName, _ request: AdoptObject, _ catalog: Catalog,
+        minimum: Int, requestID: RequestID
+    ) async throws(ManagementError) -> [EndpointName]? {
+        let description: HSMRequest = .describeForeign(
+            object, challenge: requestID.challenge,
+            usesApprovedProof: await onLoop { $0.snapshot.supportsApprovedProofs })
+        let result = await call(name, .hsm(description), within: DiscoveryLimits.call)
         switch result {
         case .success(.hsm(.publicObject(let attributes))):
             _ = try await ask(.objects(.create(attributes), requestID: requestID), requestID: requestID)
+            return nil
         case .success(.hsm(.foreignKey(var key, let proof, let isExtractable))):
-            let shape = KeyShape(KeyVariant(key) ?? KeyVariant(.aes, size: nil), isImported: false)
+            let shape = KeyShape(
+                KeyVariant(key) ?? KeyVariant(.aes, size: nil), isImported: false, proofUse: key.proofUse)
             let reach =
                 isExtractable
-                ? catalog.reach(of: shape, from: name, among: catalog.presentEndpoints).count
+                ? catalog.spread(of: shape, from: name, among: catalog.presentEndpoints).count
                 : 1 + catalog.otherPaths(of: name).count
-            let minimum = configuration.replicas.minimum
             guard reach >= minimum || request.allowSingleReplica else {
+                let obstacle: String? = catalog.policyCauses(for: shape, among: catalog.presentEndpoints)
                 throw ManagementError(
                     .hsmPolicy,
                     detail: "The key cannot have \(minimum) replicas, because "
                         + (isExtractable
-                            ? "it cannot be copied from \(name) to enough HSMs." : "it is not extractable."),
+                            ? "it cannot be copied from \(name) to enough HSMs."
+                                + (obstacle.map { " \($0)" } ?? "") : "it is not extractable."),
                     whatToDo: "To use it without redundancy, repeat the command with --allow-single-replica.",
                     requestID: requestID)
             }
             if !isExtractable, reach == 1 { key.isSingleReplica = true }
             // The operation equals the request, because the proof depends on it.
             var order = ObjectOrder(
-                requestID: requestID, operation: requestID, minimumReplicas: max(1, min(minimum, reach)),
+                requestID: requestID, operation: requestID, minimumReplicas: min(minimum, reach),
                 repairSources: configuration.replicas.sources, createdAt: Clock.wallClockSeconds)
-            order.version = key.kind?.commandVersion
+            order.version = key.commandVersion
             // The catalog accepts the key types that came with or after partitions only with an owner.
             if ObjectRequest.generate(key).isRejectedByOlderNodes {
                 order.owner = ObjectOwner(
@@ -124,12 +138,19 @@ extension ClusterEndpoints {
             }
             let command = HSMCommand.adoptObject(
                 key, order, .init(endpoint: name, object: object.name), keyCheckValue: proof.keyCheckValue)
-            if case .key(let record) = try await ask(.change(.hsm(command)), requestID: requestID) {
-                adopted.replicas = record.verifiedEndpoints
+            do throws(ManagementError) {
+                let reply = try await ask(.change(.hsm(command)), requestID: requestID)
+                return if case .key(let record) = reply { record.verifiedEndpoints } else { nil }
+            } catch {
+                // The records may not have known that the other HSMs refuse such keys. The second request ID is
+                // derived, so that a repeated request finds that attempt too.
+                guard error.code == .generationFailed, request.allowSingleReplica, order.minimumReplicas > 1,
+                    let second = RequestID(bytes: Array(SHA256.hash(requestID.bytes).prefix(16)))
+                else { throw error }
+                return try await copy(object, on: name, request, catalog, minimum: 1, requestID: second)
             }
         default: throw failure(result, name, requestID)
         }
-        return adopted
     }
 
     /// The remedies name the cluster's object by its number, so they cannot affect the object on the HSM.

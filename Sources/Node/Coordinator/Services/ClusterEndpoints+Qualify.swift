@@ -128,10 +128,7 @@ extension ClusterEndpoints {
         if plan != nil { steps += Self.keyTypeSteps(findings, profile) }
         steps += findings.problems
         if isDetailed, let own = found.destination {
-            var measured: EndpointProfile = profile
-            // The catalog has no record of an HSM that has not been added.
-            if !isMember { measured.keys = findings.entries }
-            steps += Self.exchangeSteps(name, own, measured, catalog)
+            steps += Self.exchangeSteps(name, own, profile, catalog)
         }
         if isDetailed { steps.append(Self.cleanupStep(profile, leftovers: findings.leftovers)) }
         steps.append(policyStep(name, profile, catalog, isMember: isMember))
@@ -330,8 +327,10 @@ extension ClusterEndpoints {
         let minimum =
             catalog.activeKeyStore.flatMap { $0.isSoftware ? nil : $0.minimumReplicas }
             ?? configuration.replicas.minimum
-        let causes = [HSMRestriction.noImport, .noExport, .noExtractableTokenKeys, .noOAEPWithSHA1].filter(
-            profile.has)
+        let causes = [
+            HSMRestriction.noImport, .noExport, .noExtractableTokenKeys, .noOAEPWithSHA1,
+            .noLargeWrappingKeys,
+        ].filter(profile.has)
         func isPossible(isImported: Bool) -> Bool {
             let shape = KeyShape(.defaultMasterKey, isImported: isImported)
             return catalog.policyObstacle(to: shape, minimum: min(minimum, names.count), among: names) == nil

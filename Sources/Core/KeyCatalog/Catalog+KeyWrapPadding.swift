@@ -1,10 +1,13 @@
 import ClusterModel
 
 // CKM_AES_KEY_WRAP_PAD is RFC 5649 on some HSMs and RFC 3394 with PKCS #7 padding on others. A key that one kind has
-// wrapped is invalid for the other, so the cluster offers only one meaning.
+// wrapped is invalid for the other, so the cluster offers only one meaning, and keeps it when HSMs are added.
 
 /// What the catalog knows about an HSM's CKM_AES_KEY_WRAP_PAD. HSMs with equal evidence are taken to mean the same.
-private struct PaddingEvidence: Equatable {
+package struct PaddingEvidence: Hashable, Sendable, Codable {
+    /// The command version from which nodes store the cluster's choice.
+    package static let version: UInt64 = 20
+
     /// The trial at enrolment found a mechanism for RFC 5649.
     var hasRFC5649: Bool
     /// The other listed mechanisms that the trial may have found.
@@ -14,28 +17,51 @@ private struct PaddingEvidence: Equatable {
 }
 
 extension Catalog {
-    /// The endpoints that must not serve CKM_AES_KEY_WRAP_PAD. The cluster's meaning is RFC 5649 if an HSM is known to
-    /// have that, and otherwise that of the first HSM by name. An outage does not change it.
+    /// The endpoints that must not serve CKM_AES_KEY_WRAP_PAD. An outage does not change them.
     /// - Parameter mechanisms: The list of an endpoint, if it is known.
     package func endpointsWithOtherKeyWrapPadding(
         among names: [EndpointName], mechanisms: (EndpointName) -> [MechanismDescription]?
     ) -> Set<EndpointName> {
-        let found = names.sorted().compactMap { name -> (name: EndpointName, evidence: PaddingEvidence)? in
+        let found: [EndpointName: PaddingEvidence] = paddingEvidence(of: names, mechanisms)
+        guard let chosen = keyWrapPadding(among: found) else { return [] }
+        return Set(found.filter { $0.value != chosen }.keys)
+    }
+
+    /// The meaning to record, once applications have keys and may therefore have wrapped some. Nil if one has been
+    /// recorded.
+    package var unrecordedKeyWrapPadding: PaddingEvidence? {
+        guard counters.keyWrapPadding == nil,
+            let chosen = keyWrapPadding(
+                among: paddingEvidence(of: presentEndpoints, { endpoints[$0]?.mechanisms })),
+            keys.values.contains(where: { !$0.isInternal || $0.requestID.generatesStorageKey })
+        else { return nil }
+        return chosen
+    }
+
+    /// The recorded meaning while an HSM has it. Otherwise RFC 5649 if an HSM is known to have that, or else the
+    /// meaning of the first HSM by name.
+    private func keyWrapPadding(among found: [EndpointName: PaddingEvidence]) -> PaddingEvidence? {
+        // An HSM that is not enrolled yet has had no trial, and must not change the meaning.
+        let enrolled: [PaddingEvidence] = found.keys.sorted().filter { endpoints[$0]?.isEnrolled == true }
+            .compactMap { found[$0] }
+        return enrolled.first { $0 == counters.keyWrapPadding } ?? enrolled.first(where: \.provesRFC5649)
+            ?? enrolled.first
+    }
+
+    private func paddingEvidence(
+        of names: [EndpointName], _ mechanisms: (EndpointName) -> [MechanismDescription]?
+    ) -> [EndpointName: PaddingEvidence] {
+        var found: [EndpointName: PaddingEvidence] = [:]
+        for name in names {
             guard let listed = mechanisms(name)?.map(\.type), listed.contains(CKM.AES_KEY_WRAP_PAD) else {
-                return nil
+                continue
             }
-            let evidence = PaddingEvidence(
+            found[name] = PaddingEvidence(
                 hasRFC5649: endpoints[name]?.transportKey?.opens(.padded) == true,
                 alternatives: KeyWrap.padded.mechanisms.filter {
                     $0 != CKM.AES_KEY_WRAP_PAD && listed.contains($0)
                 })
-            return (name, evidence)
         }
-        // An HSM that is not enrolled yet has had no trial, and must not change the meaning.
-        let enrolled = found.filter { endpoints[$0.name]?.isEnrolled == true }
-        guard let chosen = enrolled.first(where: \.evidence.provesRFC5649) ?? enrolled.first else {
-            return []
-        }
-        return Set(found.filter { $0.evidence != chosen.evidence }.map(\.name))
+        return found
     }
 }

@@ -71,6 +71,8 @@ package struct Catalog: Hashable, Sendable {
         package var numbering: KeyLabel.Numbering?
         /// The last migration, if any.
         package var controlPlane: ControlPlane?
+        /// What CKM_AES_KEY_WRAP_PAD has meant since applications have had keys.
+        var keyWrapPadding: PaddingEvidence?
     }
 
     package init() {}

@@ -20,6 +20,8 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case mechanism(MechanismCommand)
     /// A proof that is already recorded stays as it is.
     case recordAlternativeProofs(KeyIdentity, [AlternativeProof])
+    /// A meaning that is already recorded stays as it is.
+    case recordKeyWrapPadding(PaddingEvidence)
 
     var description: CommandDescription {
         switch self {
@@ -74,6 +76,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
                 _ in (["\(name)"] + entries.map(\.variant.name)).joined(separator: " ")
             }
         case .recordAlternativeProofs: .internalStep(version: AlternativeProof.version)
+        case .recordKeyWrapPadding: .internalStep(version: PaddingEvidence.version)
         }
     }
 
@@ -167,6 +170,12 @@ extension Catalog {
                 all.first { $0.function == function }
             }
             store(key, &changes)
+        case .recordKeyWrapPadding(let padding):
+            guard padding.alternatives.count <= KeyWrap.padded.mechanisms.count else {
+                throw .outOfBounds("too many wrapping mechanisms")
+            }
+            counters.keyWrapPadding = counters.keyWrapPadding ?? padding
+            storeCounters(&changes)
         case .restoreUses(let operation, let uses):
             guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
             else {

@@ -62,6 +62,7 @@ extension Node {
         view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
         view.supportsApprovedProofs = supportsApprovedProofs
+        view.supportsPaddingRecord = allMembersSupport(PaddingEvidence.version)
         stepCustody(.continued(view))
     }
 

@@ -322,6 +322,8 @@ struct Copy: Sendable {
     var isRefused: Bool {
         failure?.failure.isPolicyRefusal == true && (failedStage != .exporting || refusals > 2)
     }
+    /// Whether it keeps failing in a way that may concern only this key.
+    var isStuck: Bool { failure.map { $0.repetitions >= 4 && $0.failure.mayBeRefusal } ?? false }
     /// Whether the endpoint has been tried at least once by this leader.
     var wasTried: Bool { failure != nil }
     /// Whether a step of it is under way.

@@ -18,6 +18,7 @@ struct ObservedView: Sendable {
     var supportsAlternativeProofs = false
     var supportsCapabilities = false
     var supportsApprovedProofs: Bool = false
+    var supportsPaddingRecord: Bool = false
 }
 
 extension ObservedView {
@@ -40,6 +41,9 @@ extension KeyCustody {
             if endpoint.withdrawal == .trial { expireTrial(of: name) }
         }
         for name in trials.keys where catalog.endpoints[name]?.withdrawal != .trial { trials[name] = nil }
+        if view.supportsPaddingRecord, let padding = catalog.unrecordedKeyWrapPadding {
+            proposeUpkeep("padding", .hsm(.recordKeyWrapPadding(padding)))
+        }
     }
 
     private mutating func fold(_ view: ObservedView, of endpoint: EndpointRecord) {
@@ -179,10 +183,12 @@ extension KeyCustody {
         guard !endpoint.wasInService else { return false }
         let mark = endpoints[name]?.fillMark ?? (catalog.counters.nextObjectNumber ?? 0)
         endpoints[name, default: EndpointCare()].fillMark = mark
+        // An HSM that no key reaches is probably at fault itself.
+        var hasReplicas: Bool { catalog.keys.values.contains { $0.replicas[name]?.isVerified == true } }
         return catalog.keysLacking(on: name).contains { key in
             let copy = copies[CopyKey(operation: key.operation, endpoint: name)]
             // Whatever the profile promised: this one cannot come.
-            guard copy?.isRefused != true,
+            guard copy?.isRefused != true, copy?.isStuck != true || !hasReplicas,
                 copy?.wasTried != true || catalog.profile(of: name).allows(.import, key.variant)
             else { return false }
             // A key that only a faulty HSM can export may never arrive.

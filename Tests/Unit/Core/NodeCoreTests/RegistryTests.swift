@@ -81,6 +81,21 @@ import Testing
         #expect(cluster.nodes[leader]?.node.endpointNames == [a, b, c, d])
     }
 
+    @Test func aNewEndpointServesWithoutAKeyWhoseCopyKeepsFailing() throws {
+        let cluster = TestCluster.ready()
+        makeKeys(1...3, cluster)
+        let secrets = try #require(cluster.tokens[a]).objects.values.map(\.secret).sorted()
+        cluster.tokens[d] = ModelToken()
+        cluster.tokens[d]?.unreadable = Set(secrets)
+        #expect(ask(cluster, add(d)) == .done)
+        #expect(!cluster.run(until: { isServing(d, cluster) }, atMost: 20_000))
+        cluster.tokens[d]?.unreadable = [secrets[0]]
+        #expect(cluster.run(until: { isServing(d, cluster) }, atMost: 120_000))
+        #expect(cluster.tokens[d]?.objects.count == 2)
+        cluster.tokens[d]?.unreadable = []
+        #expect(cluster.run(until: { cluster.tokens[d]?.objects.count == 3 }, atMost: 120_000))
+    }
+
     @Test func aNewEndpointOfAnEmptyClusterServesAtOnce() {
         let cluster = TestCluster.ready()
         cluster.tokens[d] = ModelToken()

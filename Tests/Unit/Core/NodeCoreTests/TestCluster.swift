@@ -19,6 +19,8 @@ struct ModelToken {
     var objects: [[UInt8]: Object] = [:]
     var failsKnownAnswers = false
     var wrapsWrongly = false
+    /// The secrets that it fails to unwrap.
+    var unreadable: Set<UInt64> = []
     var proofs = 0
     var alternatives = ModelAlternatives()
     /// Further objects of the same keys, as an import leaves them whose host is killed half way.
@@ -378,6 +380,9 @@ final class TestCluster {
                 return .failure(EndpointFailure(.keyMismatch, detail: "wrapped for another endpoint"))
             }
             let secret = wrapped.encryptedKey.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            guard !token.unreadable.contains(secret) else {
+                return .failure(EndpointFailure(.keyMismatch, detail: "the wrapped key is damaged"))
+            }
             token.objects[specification.identity] = .init(specification: specification, secret: secret)
             return .success(.made(adopted: false))
         case .hsm(.alternativeProofs(let expected, let functions)):

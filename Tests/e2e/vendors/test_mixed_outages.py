@@ -330,3 +330,29 @@ def test_session_keys_are_not_drawn_to_an_oldest_hsm_that_has_lost_its_transport
     cluster.json("endpoints", "drain", "hsm-a", "--yes")
     cms.find("any")
     assert [outcome(cms.encrypt, key) for key in keys] == ["OK"] * 5
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "", "hsm-b": "no-export no-import no-cmac"}, change=only_first_endpoint)
+def test_later_keys_stop_following_to_an_hsm_that_has_lacked_a_mechanism(cluster):
+    add_younger(cluster, "hsm-b")
+    cms = connect(cluster)
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
+    cms.find("any")
+    held = cms.generate("held", TOKEN=False, SIGN=True, ENCRYPT=True)
+    cluster.json("endpoints", "enable", "hsm-a")
+    cluster.await_service()
+    cms.find("any")
+    assert outcome(cms.sign, held, "AES_CMAC") == "MECHANISM_INVALID"
+    check_macs_of_generated_keys(cms, count=5)
+    assert outcome(cms.encrypt, held) == "OK"
+
+
+@pytest.mark.short
+@hsms({"hsm-a": "no-des3", "hsm-b": "no-export no-import no-cmac"}, change=only_first_endpoint)
+def test_later_keys_do_not_follow_a_key_that_only_the_added_hsm_generates(cluster):
+    add_younger(cluster, "hsm-b")
+    cms = connect(cluster)
+    held = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), {"ENCRYPT": True}, Words())
+    check_macs_of_generated_keys(cms, count=5)
+    assert outcome(cms.use, "Encrypt", "DES3_ECB", held) == "OK"

@@ -90,6 +90,17 @@ extension Library {
         -> CompletedCall
     {
         finishLogout()
+        do throws(CallError) {
+            return try attempt(&call, &plan)
+        } catch {
+            noteLimitation(error, of: call.keys)
+            throw error
+        }
+    }
+
+    private func attempt<Plan: CallPlan>(_ call: inout ProviderCall, _ plan: inout Plan) throws(CallError)
+        -> CompletedCall
+    {
         let givenCheck: CallCheck? = call.check
         // Each move to a newer directory adds a route, which bounds the number of moves.
         var offered: EndpointSet = EndpointSet()

@@ -25,6 +25,9 @@ struct GenerationHistory {
     /// For each mechanism, the makes of HSM whose latest key had no package. A key with a package clears its entry.
     var unpackagingMakes: [UInt64: Set<UInt64>] = [:]
 
+    /// The token hosts that have lacked a capability for a key without a package. Cleared with the last such key.
+    var limitedHosts: Set<String> = []
+
     mutating func noteUnpackaged(_ object: SessionObject, on host: String) {
         if unpackaged.count >= sweepAt {
             unpackaged.removeAll { $0.lifetime.hasEnded }
@@ -37,6 +40,7 @@ struct GenerationHistory {
     /// be used together.
     mutating func preferredHost() -> String? {
         while let last = unpackaged.last, last.lifetime.hasEnded { unpackaged.removeLast() }
+        if unpackaged.isEmpty { limitedHosts = [] }
         return unpackaged.last?.host
     }
 }
@@ -55,14 +59,12 @@ extension Library {
     ) throws(Refusal) -> [SessionObject] {
         guard flat.sources.isEmpty else { throw .parameter }
         let generation = KeyGeneration(flat.mechanism, publicTemplate: publicTemplate, template: template)
-        let host = generations.withLock { $0.preferredHost() }
-        let neighbour: Int? = view.endpoints.firstIndex { $0.name == host }.flatMap {
-            view.table.endpoint(of: $0).combinesKeys ? $0 : nil
-        }
         var call: ProviderCall = ProviderCall(
             session: session.handle, view: view, mechanism: FlatMechanism(mechanism: generation.mechanism))
+        let neighbour: Int? = neighbour(for: call)
         call.preferred = firstChoice(for: call, beside: neighbour)
         var made: GeneratedKey = try generate(generation, by: call)
+        var isRefusedByUsualMake: Bool = false
         // A hedged or deferred request ignores the preference. The key is then generated again, because it may be
         // unable to reach the mechanisms and keys of the preferred token host.
         for _ in view.directory.endpoints {
@@ -77,9 +79,14 @@ extension Library {
                 !view.table.endpoint(of: $0).importsKeys
                     && view.table.make(of: $0) != view.table.make(of: made.route)
             }
-            guard !made.isPackaged || isUnreachable,
-                let next = try? generate(generation, by: other, awaitsPackage: !made.isPackaged)
-            else { break }
+            guard !made.isPackaged || isUnreachable else { break }
+            let next: GeneratedKey
+            do throws(Refusal) {
+                next = try generate(generation, by: other, awaitsPackage: !made.isPackaged)
+            } catch {
+                isRefusedByUsualMake = ready == nil && !error.isTemporary
+                break
+            }
             for object in exchange(&made, with: next).objects {
                 _ = objects.remove(object.handle)
                 // An HSM that allows each CKA_ID only once could not restore the new key beside it.
@@ -87,10 +94,39 @@ extension Library {
             }
         }
         guard !made.isPackaged else { return made.objects }
-        let name: String = view.endpoints[made.route].name
-        generations.withLock { history in for key in made.objects { history.noteUnpackaged(key, on: name) } }
+        // A key that only an added make generates must not take the usual mechanisms from later keys.
+        if !isRefusedByUsualMake {
+            let name: String = view.endpoints[made.route].name
+            generations.withLock { history in
+                for key in made.objects { history.noteUnpackaged(key, on: name) }
+            }
+        }
         transport.retain(view.routes[made.route])
         return made.objects
+    }
+
+    /// Keeps later keys away from a token host whose key has failed a call that another make might have served.
+    func noteLimitation(_ error: CallError, of keys: [KeySource]) {
+        guard
+            error.failure == .missingMechanism
+                || error.reply.map({ CKR.mayShowLackOfCapability($0.returnValue) }) == true
+        else { return }
+        for case .session(let key) in keys {
+            guard case .generated = key.recipe.withLock({ $0 }) else { continue }
+            let hosts: [String] = key.placements.withLock { Array($0.keys) }
+            generations.withLock { $0.limitedHosts.formUnion(hosts) }
+        }
+    }
+
+    /// The route of the newest key without a package, if new keys should be able to meet that key.
+    private func neighbour(for call: ProviderCall) -> Int? {
+        let (host, limited): (String?, Set<String>) = generations.withLock {
+            ($0.preferredHost(), $0.limitedHosts)
+        }
+        guard let host, let route = call.view.endpoints.firstIndex(where: { $0.name == host }),
+            call.view.table.endpoint(of: route).combinesKeys
+        else { return nil }
+        return limited.contains(host) && generators(for: call)?.contains(route) == false ? nil : route
     }
 
     /// A key need not be generated beside an unpackaged one if it can be sent there later. It would otherwise be

@@ -98,6 +98,17 @@ extension DataWorker {
         return changes
     }
 
+    /// NSS gives a secret key no CKA_DERIVE unless its template has one, and derives from it all the same.
+    func reportDerivation(
+        in results: inout [OperationReply.AttributeResult], of key: ObjectHandle, _ owned: DataClient.Owned
+    ) throws {
+        guard let index = results.firstIndex(where: { $0.type == CKA.DERIVE && $0.value == nil }),
+            templateDefaults != nil, try ownSession().session.attribute(.objectClass, of: key) == .secretKey
+        else { return }
+        results[index] = .init(
+            type: CKA.DERIVE, value: [owned.rules.forbids(CKA.DERIVE) ? 0 : 1], isSensitive: false)
+    }
+
     /// NSS has no CKA_CHECK_VALUE, and SoftHSM's is not the standard one for a derived AES key (PKCS#11 v2.40 §4.10).
     func computeCheckValue(in results: inout [OperationReply.AttributeResult], of key: ObjectHandle)
         throws

@@ -437,6 +437,7 @@ final class DataWorker: RingWorker {
                 hideSecrets(in: &results, owned.rules)
                 try hideForcedSensitivity(in: &results, of: object, owned)
                 try computeCheckValue(in: &results, of: object)
+                try reportDerivation(in: &results, of: object, owned)
             }
             return .attributes(results)
         case .closeSession:

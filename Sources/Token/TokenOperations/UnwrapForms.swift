@@ -48,10 +48,10 @@ package struct UnwrapForms {
         switch refusal {
         // opencryptoki: what is unwrapped may leave again unless it is told otherwise, and only that can be said.
         case .attributeReadOnly where template[.extractable] == true: other[.extractable] = nil
-        // NSS keeps the public point beside an EC key, in CKA_NSS_DB.
+        // NSS keeps the public point beside an EC key, in CKA_NSS_DB, and puts it into the key's encoding as it is.
         case .templateIncomplete where template[.keyType] == .ec:
             guard let point = publicHalf.value(CKA.EC_POINT) else { return nil }
-            other[AttributeKey<[UInt8]>(AttributeType(UInt(CKA.NSS.database)))] = point
+            other[AttributeKey<[UInt8]>(AttributeType(UInt(CKA.NSS.database)))] = ECPoint.bare(point)
         // Thales Luna before firmware 7.9.3. Others refuse to be told a length.
         case .templateIncomplete:
             guard let secretBytes else { return nil }

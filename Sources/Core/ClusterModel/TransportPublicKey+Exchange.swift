@@ -7,6 +7,8 @@ extension TransportPublicKey {
         hashes == [] || OAEPHash.allCases.contains { accepts($0) && target.accepts($0) }
     }
 
+    package var opensPrivateKeys: Bool { KeyWrap.ofPrivateKeys.contains(where: opens) }
+
     package func sharesPrivateKeyWrap(with other: TransportPublicKey) -> Bool {
         KeyWrap.ofPrivateKeys.contains { opens($0) && other.opens($0) }
     }

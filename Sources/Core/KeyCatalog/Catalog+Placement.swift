@@ -125,6 +125,9 @@ extension Catalog {
                 causes.append("\(name) cannot import keys (its profile is keeps). ")
             }
             if let obstacle = proofObstacle(to: shape, on: name) { causes.append("\(name): \(obstacle). ") }
+            if lacksWrap(for: shape, name), profile(of: name).allows(.import, shape.variant) {
+                causes.append("\(name) has no mechanism for unwrapping private keys. ")
+            }
             for capability in needed {
                 guard case .refusal(let reason)? = profile(of: name).limitation(of: capability, shape.variant)
                 else { continue }
@@ -160,6 +163,11 @@ extension Catalog {
 
     private func imports(_ shape: KeyShape, _ name: EndpointName) -> Bool {
         supports(shape, name) && profile(of: name).allows(.import, shape.variant)
+            && !lacksWrap(for: shape, name)
+    }
+
+    private func lacksWrap(for shape: KeyShape, _ name: EndpointName) -> Bool {
+        shape.variant.kind?.isPair == true && endpoints[name]?.transportKey?.opensPrivateKeys == false
     }
 
     private func generates(_ shape: KeyShape, _ name: EndpointName) -> Bool {

@@ -13,7 +13,7 @@ import pytest
 from e2e.support.cluster import LIBRARIES
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import SOFTHSM
-from e2e.support.session import BLOCK, outcome
+from e2e.support.session import BLOCK, P256, outcome
 
 HSMS = ["hsm-a", "hsm-b"]
 SERVER = "/usr/libexec/p11-kit/p11-kit-server"
@@ -68,6 +68,15 @@ pytestmark = [
         prepare=prepare,
     ),
 ]
+
+
+def test_private_key_that_no_hsm_can_unwrap_is_refused_and_predicted(cluster):
+    value = bytes(range(1, 33))
+    template = {"CLASS": "CKO_PRIVATE_KEY", "KEY_TYPE": "CKK_EC", "EC_PARAMS": P256, "VALUE": value, "SIGN": True}
+    with cluster.application() as session:
+        assert outcome(session.create, "signer", **template) == "ACTION_PROHIBITED"
+    assert "hsm-a has no mechanism for unwrapping private keys" in cluster.read("node-1/log")
+    assert "cannot import" in cluster.cli("endpoints", "qualify", "hsm-a", "--key-type=p256").text
 
 
 def test_a_busy_hsm_is_not_restarted_and_blames_no_input(cluster):

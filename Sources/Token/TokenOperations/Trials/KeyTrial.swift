@@ -218,7 +218,12 @@ final class KeyTrial {
                 trials[trials.count - 1].isFault = true
             }
         }
-        refuse(.import, because: importRejection)
+        if kind.isPair, destination?.opensPrivateKeys == false {
+            let reason: String = "it has no mechanism for unwrapping private keys"
+            result.refusals.append(KeyCapabilities.Refusal(.import, reason: reason))
+        } else {
+            refuse(.import, because: importRejection)
+        }
         return source.key
     }
 

@@ -25,7 +25,8 @@ extension ApplicationKey {
             return self
         }
         var key = self
-        key.template.set(ObjectAttribute(kind.descriptor.proof.uses[0], true))
+        let use: UInt64 = isProvedByDecryption == true ? CKA.DECRYPT : kind.descriptor.proof.uses[0]
+        key.template.set(ObjectAttribute(use, true))
         return key
     }
 }

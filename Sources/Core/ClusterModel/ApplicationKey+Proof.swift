@@ -14,8 +14,14 @@ extension ApplicationKey {
     /// encrypt. A master key is left as it is, because its results are encryptions.
     package var withApprovedProof: ApplicationKey {
         guard case .blockCipher(let cipher)? = kind?.descriptor.proof, cipher.isTripleDES,
-            template.flag(CKA.ENCRYPT), template.flag(CKA.DECRYPT), masterAlgorithm == nil
+            masterAlgorithm == nil
         else { return self }
+        // The replicas of a key that cannot be verified get a further use in any case.
+        let decrypts: Bool =
+            isVerifiable
+            ? template.flag(CKA.ENCRYPT) && template.flag(CKA.DECRYPT)
+            : template.flag(CKA.UNWRAP) || template.flag(CKA.VERIFY)
+        guard decrypts else { return self }
         var key: ApplicationKey = self
         key.isProvedByDecryption = true
         return key

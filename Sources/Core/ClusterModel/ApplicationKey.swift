@@ -69,7 +69,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     package var isSingleReplica: Bool?
     /// The uses that were removed. `template` keeps them, because replicas are verified with them.
     package var removedUses: [UInt64]?
-    /// True if its replicas are verified by decryption although it may encrypt.
+    /// True if its replicas are verified by decryption instead of encryption.
     package var isProvedByDecryption: Bool?
     /// Set by the token host in a request for a copy. The catalog stores the link in `KeyLifecycle` instead.
     package var origin: KeyOrigin?

@@ -153,12 +153,13 @@ extension NodeLoop {
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on
     /// it.
     private func package(
-        _ id: RequestID, _ key: ApplicationKey, _ object: UInt64, in slot: SlotNumber,
-        from endpoint: EndpointName,
+        _ id: RequestID, _ asked: ApplicationKey, _ object: UInt64, in slot: SlotNumber,
+        from endpoint: EndpointName, usesApprovedProof: Bool = true,
         _ done: @escaping @Sendable (Result<ClientRequest, EndpointFailure>) -> Void
     ) {
         let targets = snapshot.catalog.importTargets
-        let key: ApplicationKey = snapshot.supportsApprovedProofs ? key.withApprovedProof : key
+        let key: ApplicationKey =
+            usesApprovedProof && snapshot.supportsApprovedProofs ? asked.withApprovedProof : asked
         var replica = key.forReplicas
         // Only in the default partition does the label select the proof of a master key.
         if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == CKA.LABEL } }
@@ -172,7 +173,13 @@ extension NodeLoop {
                 else { return .failure(EndpointFailure(.invalidRequest, detail: "unexpected response")) }
                 return .success(request)
             }
-            self.queue.async { done(imported) }
+            self.queue.async {
+                // The session object of an older provider may be unable to decrypt.
+                guard key != asked, case .failure(let failure) = imported, failure.mayBeRefusal,
+                    failure.function?.hasPrefix("C_Decrypt") == true
+                else { return done(imported) }
+                self.package(id, asked, object, in: slot, from: endpoint, usesApprovedProof: false, done)
+            }
         }
     }
 }

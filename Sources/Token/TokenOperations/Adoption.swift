@@ -53,8 +53,10 @@ extension TokenOperator {
         let isExtractable = try session.attribute(.extractable, of: object) == true
         if usesApprovedProof { key = key.withApprovedProof }
         guard let pair = kind.pair else {
-            return .foreignKey(
-                key, try secretProof(object, kind, key, challenge), isExtractable: isExtractable)
+            let proof: KeyProof = try withProvingKey(object, key, isExtractable: isExtractable) {
+                try secretProof($0, kind, key, challenge)
+            }
+            return .foreignKey(key, proof, isExtractable: isExtractable)
         }
         if pair.publicValue != nil, let half = try? foreignObject(foreign.name, .publicKey) {
             key.publicAttributes = try values(of: half, pair.publicAttributes)
@@ -64,6 +66,20 @@ extension TokenOperator {
         return .foreignKey(
             key, try pairProof(object, kind, key, key.publicAttributes, challenge),
             isExtractable: isExtractable)
+    }
+
+    /// Runs `body` with the original, or with a session copy that has the further use which its replicas will get.
+    private func withProvingKey(
+        _ original: ObjectHandle, _ key: ApplicationKey, isExtractable: Bool,
+        _ body: (ObjectHandle) throws -> KeyProof
+    ) throws -> KeyProof {
+        guard key.forReplicas != key else { return try body(original) }
+        var template: Template = try ObjectSpecification(
+            identity: session.randomBytes(16), label: TrialRun.label, key: key.forReplicas,
+            isExtractable: isExtractable
+        ).template()
+        template[.token] = false
+        return try withTemporary(duplicate(original, as: template, secretBytes: key.secretBytes), body)
     }
 
     /// Copies a foreign key to a replica; true if the replica already existed.
@@ -144,7 +160,9 @@ extension TokenOperator {
     private func duplicate(
         _ original: ObjectHandle, as template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute] = []
     ) throws -> ObjectHandle {
-        let flags = ([.private, .sensitive] + KeyUsage().permissions.map(\.0)).filter { template[$0] != nil }
+        let flags = ([.token, .private, .sensitive] + KeyUsage().permissions.map(\.0)).filter {
+            template[$0] != nil
+        }
         let current = try session.attributes(of: original, flags.map(\.type))
         // Only differences: SoftHSM refuses to make a sensitive key sensitive.
         let changes = Template {

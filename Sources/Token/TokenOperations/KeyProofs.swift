@@ -47,10 +47,17 @@ extension TokenOperator {
             of: key, [AttributeKey<Bool>.derive.type, AttributeKey<Bool>.encrypt.type])
         // Decides which probe it is, on every token alike; how it is computed is another matter.
         let mayDerive = permissions[.derive] == true
-        let checkValue =
-            permissions[.encrypt] == true
-            ? try checkValueByEncryption(key, algorithm)
-            : try unlessPolicyRefuses { try checkValueByDerivation(key, algorithm) } ?? storedCheckValue(key)
+        var encrypted: [UInt8]?
+        if permissions[.encrypt] == true {
+            // An HSM may derive from a triple DES key although it no longer encrypts with it.
+            encrypted =
+                try mayDerive && algorithm.isTripleDES
+                ? unlessPolicyRefuses { try checkValueByEncryption(key, algorithm) }
+                : checkValueByEncryption(key, algorithm)
+        }
+        let checkValue: [UInt8] =
+            try encrypted ?? unlessPolicyRefuses { try checkValueByDerivation(key, algorithm) }
+            ?? storedCheckValue(key)
         let probe =
             mayDerive
             ? try probeByDerivation(key, algorithm, challenge)

@@ -3,6 +3,7 @@
 from functools import partial
 
 import pytest
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import outcome, software_encrypt
@@ -117,3 +118,47 @@ def test_adopted_pair_works_although_no_hsm_creates_its_curve_any_more(cluster):
     public, signature = cms.key("pair", CLASS="CKO_PUBLIC_KEY"), cms.sign(cms.key("pair", CLASS="CKO_PRIVATE_KEY"))
     assert outcome(cms.verify, "ECDSA", public, signature) == "OK"
     assert outcome(cms.verify, "ECDSA", public, signature, BLOCK[::-1]) == "SIGNATURE_INVALID"
+
+
+@pytest.mark.parametrize("use", ["UNWRAP", "VERIFY"])
+@hsms(dict.fromkeys(TWO, "no-des-encrypt"))
+def test_triple_des_key_with_only_a_legacy_use_is_replicated(cluster, use):
+    uses = dict.fromkeys(["ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE"], False) | {use: True}
+    template = TRIPLE_DES | uses
+    with direct(cluster, "hsm-a") as token:
+        token.create("adopted", **template, VALUE=DES_KEY, EXTRACTABLE=True)
+    assert list(replicas(cluster.json(*ADOPT)).values()) == [list(TWO)]
+    assert [one["object"]["adopted"] for one in cluster.json(*ADOPT[:-1])] == [True]
+    cms = connect(cluster)
+    original = cms.create("session", **template | {"TOKEN": False}, VALUE=DES_KEY, EXTRACTABLE=True)
+    for key in (
+        cms.key("adopted"),
+        cms.create("imported", **template, VALUE=DES_KEY),
+        cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words()),
+        cms("C_CopyObject", original, {"TOKEN": True}, Words()),
+    ):
+        assert cms.flags(key, *uses) == list(uses.values())
+        assert outcome(cms.use, "Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == "KEY_FUNCTION_NOT_PERMITTED"
+
+
+@hsms(TWO)
+def test_key_that_only_wraps_is_adopted(cluster):
+    uses = dict.fromkeys(["ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "DERIVE"], False) | {"WRAP": True}
+    with direct(cluster, "hsm-a") as token:
+        original = token.import_key("wrapping", BLOCK, **uses, EXTRACTABLE=True)
+        assert list(replicas(cluster.json(*ADOPT)).values()) == [list(TWO)]
+        assert token.flags(original, "ENCRYPT") == [False]
+    cms = connect(cluster)
+    key = cms.import_key("key", BLOCK, TOKEN=False, EXTRACTABLE=True)
+    assert cms.wrap(cms.key("wrapping"), key) == aes_key_wrap(BLOCK, BLOCK)
+    assert outcome(cms.encrypt, cms.key("wrapping")) == "KEY_FUNCTION_NOT_PERMITTED"
+
+
+@hsms(dict.fromkeys(TWO, "no-des-encrypt"))
+def test_triple_des_master_key_is_adopted_where_it_only_derives(cluster):
+    with direct(cluster, "hsm-a") as token:
+        token.create("CMS MK 4099", **TRIPLE_DES, VALUE=DES_KEY, DERIVE=True, EXTRACTABLE=True)
+    cluster.json("master-keys", "adopt", "CMS MK 4099", "--endpoint=hsm-a", "--check-value=4EBA73", "--yes")
+    assert cluster.holders("CMS MK 4099") == list(TWO)
+    cms = connect(cluster)
+    assert cms.use("Decrypt", "DES3_ECB", cms.key("CMS MK 4099"), DES_CIPHERTEXT) == DES_PLAINTEXT

@@ -263,8 +263,10 @@ extension ApplicationKey {
             helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
         }
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
-        let asked = forReplicas.template.filter { uses.contains($0.type) && !helping.contains($0.type) }
-            .map { WireAttribute($0.type, bytes: $0.value) }
+        let asked = withApprovedProof.forReplicas.template.filter {
+            uses.contains($0.type) && !helping.contains($0.type)
+        }
+        .map { WireAttribute($0.type, bytes: $0.value) }
         return [
             WireAttribute(
                 CKA.CLASS, bytes: ulongBytes(kind?.isPair == true ? CKO.PRIVATE_KEY : CKO.SECRET_KEY)),

@@ -114,6 +114,8 @@ extension ClusterEndpoints {
                 isExtractable
                 ? catalog.spread(of: shape, from: name, among: catalog.presentEndpoints).count
                 : 1 + catalog.otherPaths(of: name).count
+            let remedy: String =
+                "To use it without redundancy, repeat the command with --allow-single-replica."
             guard reach >= minimum || request.allowSingleReplica else {
                 let obstacle: String? = catalog.policyCauses(for: shape, among: catalog.presentEndpoints)
                 throw ManagementError(
@@ -122,8 +124,7 @@ extension ClusterEndpoints {
                         + (isExtractable
                             ? "it cannot be copied from \(name) to enough HSMs."
                                 + (obstacle.map { " \($0)" } ?? "") : "it is not extractable."),
-                    whatToDo: "To use it without redundancy, repeat the command with --allow-single-replica.",
-                    requestID: requestID)
+                    whatToDo: remedy, requestID: requestID)
             }
             if !isExtractable, reach == 1 { key.isSingleReplica = true }
             // The operation equals the request, because the proof depends on it.
@@ -144,9 +145,14 @@ extension ClusterEndpoints {
             } catch {
                 // The records may not have known that the other HSMs refuse such keys. The second request ID is
                 // derived, so that a repeated request finds that attempt too.
-                guard error.code == .generationFailed, request.allowSingleReplica, order.minimumReplicas > 1,
+                guard error.code == .generationFailed, order.minimumReplicas > 1,
                     let second = RequestID(bytes: Array(SHA256.hash(requestID.bytes).prefix(16)))
                 else { throw error }
+                guard request.allowSingleReplica else {
+                    throw ManagementError(
+                        error.code, detail: error.detail, whatToDo: "\(error.whatToDo) \(remedy)",
+                        requestID: requestID)
+                }
                 return try await copy(object, on: name, request, catalog, minimum: 1, requestID: second)
             }
         default: throw failure(result, name, requestID)

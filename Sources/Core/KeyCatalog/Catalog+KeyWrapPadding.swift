@@ -27,13 +27,19 @@ extension Catalog {
         return Set(found.filter { $0.value != chosen }.keys)
     }
 
-    /// The meaning to record, once applications have keys and may therefore have wrapped some. Nil if one has been
-    /// recorded.
+    /// The meaning to record. Nil if one has been recorded, or if the cluster is still being set up.
     package var unrecordedKeyWrapPadding: PaddingEvidence? {
-        guard counters.keyWrapPadding == nil,
-            let chosen = keyWrapPadding(
-                among: paddingEvidence(of: presentEndpoints, { endpoints[$0]?.mechanisms })),
-            keys.values.contains(where: { !$0.isInternal || $0.requestID.generatesStorageKey })
+        guard counters.keyWrapPadding == nil else { return nil }
+        let names: [EndpointName] = presentEndpoints
+        let found: [EndpointName: PaddingEvidence] = paddingEvidence(of: names) { endpoints[$0]?.mechanisms }
+        // The trial at enrolment shows nothing about an HSM that unwraps no keys.
+        guard let chosen = keyWrapPadding(among: found),
+            found.contains(where: { name, evidence in
+                evidence == chosen && endpoints[name]?.isInService == true
+                    && profile(of: name).allows(.import, .defaultMasterKey)
+            }),
+            names.allSatisfy({ endpoints[$0]?.isEnrolled == true })
+                || keys.values.contains(where: { !$0.isInternal })
         else { return nil }
         return chosen
     }

@@ -71,7 +71,7 @@ package struct Catalog: Hashable, Sendable {
         package var numbering: KeyLabel.Numbering?
         /// The last migration, if any.
         package var controlPlane: ControlPlane?
-        /// What CKM_AES_KEY_WRAP_PAD has meant since applications have had keys.
+        /// What CKM_AES_KEY_WRAP_PAD has meant since the first HSMs entered service.
         var keyWrapPadding: PaddingEvidence?
     }
 

@@ -53,6 +53,10 @@ extension TokenOperator {
         let isExtractable = try session.attribute(.extractable, of: object) == true
         if usesApprovedProof { key = key.withApprovedProof }
         guard let pair = kind.pair else {
+            // The provider computes the check value only with a block cipher key that may encrypt.
+            if !kind.isBlockCipher || !key.template.flag(CKA.ENCRYPT) {
+                key.template += try values(of: object, [CKA.CHECK_VALUE])
+            }
             let proof: KeyProof = try withProvingKey(object, key, isExtractable: isExtractable) {
                 try secretProof($0, kind, key, challenge)
             }

@@ -227,8 +227,11 @@ extension ObjectSpecification {
         } else if let size {
             template[AttributeKey<[UInt8]>(AttributeType(UInt(size)))] = asked.value(size) ?? []
         }
-        for use in [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP] {
-            template[Self.flag(use)] = asked.flag(use)
+        // NSS tests each use of a new RSA private key with this object, which applications never use.
+        for (use, counterpart) in [
+            (CKA.ENCRYPT, CKA.DECRYPT), (CKA.VERIFY, CKA.SIGN), (CKA.WRAP, CKA.UNWRAP),
+        ] {
+            template[Self.flag(use)] = asked.flag(use) || key.kind == .rsa && key.template.flag(counterpart)
         }
         return template
     }

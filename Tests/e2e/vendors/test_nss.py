@@ -41,3 +41,13 @@ def test_session_data_object_is_private(cluster):
             assert session.flags(handle, "PRIVATE") == [True]
         session("C_Logout")
         assert session.find("note") == session.find("copy") == []
+
+
+def test_token_pair_whose_public_key_has_fewer_uses_is_generated(cluster):
+    public = {"TOKEN": True, "MODULUS_BITS": 2048, "PUBLIC_EXPONENT": b"\1\0\1", "VERIFY": True}
+    private = {"TOKEN": True, "SIGN": True, "DECRYPT": True}
+    with cluster.application() as session:
+        mechanism = Mechanism("RSA_PKCS_KEY_PAIR_GEN")
+        public, private = session("C_GenerateKeyPair", mechanism, public, private, Words(), Words())
+        session.verify("SHA256_RSA_PKCS", public, session.use("Sign", "SHA256_RSA_PKCS", private))
+        assert session.flags(public, "ENCRYPT") == [False]

@@ -6,6 +6,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
+from e2e.vendors.test_capabilities import causes
 from e2e.vendors.test_defaults import add, serve_from
 
 pytestmark = [pytest.mark.needs("token"), pytest.mark.short]
@@ -38,9 +39,10 @@ def test_ec_key_that_nss_has_received_is_passed_on(cluster):
 
 
 @NSS
-def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster):
+@pytest.mark.parametrize("is_stored", [True, False], ids=["token", "session"])
+def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster, is_stored):
     with cluster.application() as session:
-        wrapping = session.create("wrapping", **AES, VALUE=BLOCK, WRAP=True, UNWRAP=True)
+        wrapping = session.create("wrapping", **AES, TOKEN=is_stored, VALUE=BLOCK, WRAP=True, UNWRAP=True)
 
         def wrap():
             key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
@@ -48,12 +50,13 @@ def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster):
 
         before = wrap()
         add(cluster, "soft")
-        session.key("wrapping")
+        session.find("wrapping")
         assert [wrap() for _ in range(5)] == [before] * 5
         key = session("C_UnwrapKey", PADDED, wrapping, before, AES | {"ENCRYPT": True}, Words())
         assert session.encrypt(key) == software_encrypt(BLOCK)
+        assert "CKM_AES_KEY_WRAP_PAD depend on hsm-a, because soft" in causes(cluster, "uses-refused")
         serve_from(cluster, "soft", ["hsm-a"])
-        session.key("wrapping")
+        session.find("wrapping")
         assert outcome(wrap) == "DEVICE_ERROR"
 
 

@@ -151,6 +151,7 @@ def test_key_that_only_wraps_is_adopted(cluster):
     cms = connect(cluster)
     key = cms.import_key("key", BLOCK, TOKEN=False, EXTRACTABLE=True)
     assert cms.wrap(cms.key("wrapping"), key) == aes_key_wrap(BLOCK, BLOCK)
+    assert cms.get(cms.key("wrapping"), "CHECK_VALUE") == software_encrypt(BLOCK, bytes(16))[:3]
     assert outcome(cms.encrypt, cms.key("wrapping")) == "KEY_FUNCTION_NOT_PERMITTED"
 
 

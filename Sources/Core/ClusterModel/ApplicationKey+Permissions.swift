@@ -21,12 +21,11 @@ extension ApplicationKey {
     /// The key as the HSMs store it. Replicas of a secret key that only wraps, for example, also encrypt, so that they
     /// can be compared.
     package var forReplicas: ApplicationKey {
-        guard let kind, !kind.isPair, !isVerifiable, kind.uses.contains(where: template.flag) else {
-            return self
-        }
+        guard let kind, !kind.isPair, chosenProof != nil || !isVerifiable,
+            kind.uses.contains(where: template.flag)
+        else { return self }
         var key = self
-        let use: UInt64 = isProvedByDecryption == true ? CKA.DECRYPT : kind.descriptor.proof.uses[0]
-        key.template.set(ObjectAttribute(use, true))
+        key.template.set(ObjectAttribute(chosenProof ?? kind.descriptor.proof.uses[0], true))
         return key
     }
 }

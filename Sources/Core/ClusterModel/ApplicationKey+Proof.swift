@@ -1,29 +1,40 @@
 // All replicas of a secret key must compute the same proof, so the computation is chosen when the key is created.
 
 extension ApplicationKey {
-    /// The command version from which nodes and token hosts know `isProvedByDecryption`.
+    /// The command version from which nodes and token hosts know `chosenProof`.
     package static let proofVersion: UInt64 = 20
 
     /// The use with which a secret key computes its proof.
     package var provingAttribute: UInt64? {
-        isProvedByDecryption == true
-            ? CKA.DECRYPT : kind?.descriptor.proof.uses.first(where: forReplicas.template.flag)
+        chosenProof ?? kind?.descriptor.proof.uses.first(where: forReplicas.template.flag)
     }
 
-    /// The same key with a proof that HSMs in FIPS mode can compute. They decrypt with triple DES, but no longer
-    /// encrypt. A master key is left as it is, because its results are encryptions.
-    package var withApprovedProof: ApplicationKey {
-        guard case .blockCipher(let cipher)? = kind?.descriptor.proof, cipher.isTripleDES,
-            masterAlgorithm == nil
-        else { return self }
-        // The replicas of a key that cannot be verified get a further use in any case.
-        let decrypts: Bool =
-            isVerifiable
-            ? template.flag(CKA.ENCRYPT) && template.flag(CKA.DECRYPT)
-            : template.flag(CKA.UNWRAP) || template.flag(CKA.VERIFY)
-        guard decrypts else { return self }
+    /// The same key, verified with this use.
+    package func proved(by use: UInt64?) -> ApplicationKey {
         var key: ApplicationKey = self
-        key.isProvedByDecryption = true
+        key.chosenProof = nil
+        if use != key.provingAttribute { key.chosenProof = use }
         return key
+    }
+
+    /// The same key with each proof that it can have, the preferred one first. A master key has no choice, because its
+    /// results are encryptions.
+    package var proofChoices: [ApplicationKey] {
+        guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof,
+            masterAlgorithm == nil
+        else { return [self] }
+        var uses: [UInt64] = proof.uses.filter(template.flag)
+        // A use is added only for a key that is useful without any of its own proofs.
+        if uses.isEmpty || template.flag(CKA.WRAP) || template.flag(CKA.UNWRAP) {
+            let decrypts: Bool = template.flag(CKA.UNWRAP) || uses.isEmpty && template.flag(CKA.VERIFY)
+            uses += (cipher.isTripleDES && decrypts ? [CKA.DECRYPT, CKA.ENCRYPT] : [CKA.ENCRYPT]).filter {
+                !uses.contains($0)
+            }
+        }
+        // HSMs in FIPS mode decrypt with triple DES, but no longer encrypt.
+        if cipher.isTripleDES, template.flag(CKA.DECRYPT) {
+            uses = [CKA.DECRYPT] + uses.filter { $0 != CKA.DECRYPT }
+        }
+        return uses.map(proved)
     }
 }

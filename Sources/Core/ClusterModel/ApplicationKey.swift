@@ -69,8 +69,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     package var isSingleReplica: Bool?
     /// The uses that were removed. `template` keeps them, because replicas are verified with them.
     package var removedUses: [UInt64]?
-    /// True if its replicas are verified by decryption instead of encryption.
-    package var isProvedByDecryption: Bool?
+    /// The use with which its replicas are verified, if that is not the first of its type that it has.
+    package var chosenProof: UInt64?
     /// Set by the token host in a request for a copy. The catalog stores the link in `KeyLifecycle` instead.
     package var origin: KeyOrigin?
 

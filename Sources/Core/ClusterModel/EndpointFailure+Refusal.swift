@@ -12,6 +12,11 @@ extension EndpointFailure {
             returnValue)
     }
 
+    /// Whether a function has failed with which the proofs of secret keys are computed.
+    package var isFromProof: Bool {
+        ["C_Encrypt", "C_Decrypt", "C_Sign", "C_DeriveKey"].contains { function?.hasPrefix($0) == true }
+    }
+
     /// Whether C_GenerateKey or C_GenerateKeyPair has failed.
     package var isFromGeneration: Bool { function?.hasPrefix("C_GenerateKey") == true }
 

@@ -11,8 +11,10 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case packageRandomKey(ObjectPackaging)
     /// List the keys and certificates of other applications.
     case listForeign
-    /// The proof is that of the key in the reply, for which `usesApprovedProof` selects `withApprovedProof`.
-    case describeForeign(ForeignObject, challenge: [UInt8], usesApprovedProof: Bool? = nil)
+    /// The proof is that of the key in the reply. It has `chosenProof`, or with `mayChooseProof` the first of its
+    /// `proofChoices` that the HSM computes.
+    case describeForeign(
+        ForeignObject, challenge: [UInt8], chosenProof: UInt64? = nil, mayChooseProof: Bool? = nil)
     /// Copy another application's key to a replica on the same token.
     case adoptObject(ObjectSpecification, from: ForeignKey)
     /// Run the known-answer test with temporary keys. A thorough test is repeated, to find an intermittent fault.

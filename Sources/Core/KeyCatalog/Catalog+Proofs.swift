@@ -18,6 +18,20 @@ extension ApplicationKey {
 }
 
 extension Catalog {
+    /// `ApplicationKey.proofChoices`, beginning with those that the fewest HSMs are known to lack.
+    package func proofChoices(for key: ApplicationKey) -> [ApplicationKey] {
+        func lacking(_ key: ApplicationKey) -> Int {
+            guard let use = key.proofUse, let variant = KeyVariant(key) else { return 0 }
+            return presentEndpoints.count { name in
+                guard profile(of: name).allows(.import, variant) else { return false }
+                return !profile(of: name).allows(.use(use), variant)
+                    || endpoints[name]?.mechanisms?.contains { $0.type == use.mechanism } == false
+            }
+        }
+        return key.proofChoices.enumerated().map { (rank: (lacking($1), $0), key: $1) }
+            .sorted { $0.rank < $1.rank }.map(\.key)
+    }
+
     /// Why the endpoint cannot verify a replica of such a key; nil if it can.
     package func proofObstacle(to shape: KeyShape, on name: EndpointName) -> String? {
         guard let use = shape.proofUse, let reason = profile(of: name).obstacle(to: .use(use), shape.variant)

@@ -15,6 +15,6 @@ extension ApplicationKey.Kind {
 extension ApplicationKey {
     /// The command version that all nodes need for this key; nil if that of partitions is enough.
     package var commandVersion: UInt64? {
-        isProvedByDecryption == true ? Self.proofVersion : kind?.commandVersion
+        chosenProof != nil ? Self.proofVersion : kind?.commandVersion
     }
 }

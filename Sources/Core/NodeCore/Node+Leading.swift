@@ -61,7 +61,7 @@ extension Node {
         view.hasOlderMembers = !members(olderThan: KeyEscrow.sourcesVersion).isEmpty
         view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
-        view.supportsApprovedProofs = supportsApprovedProofs
+        view.supportsChosenProofs = supportsChosenProofs
         view.supportsPaddingRecord = allMembersSupport(PaddingEvidence.version)
         stepCustody(.continued(view))
     }

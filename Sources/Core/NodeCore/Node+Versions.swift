@@ -20,8 +20,8 @@ extension Node {
         log.configuration.members.allSatisfy { gossip.commandVersion(of: $0) ?? 0 >= version }
     }
 
-    /// Whether a new key may have `ApplicationKey.withApprovedProof`.
-    package var supportsApprovedProofs: Bool { allMembersSupport(ApplicationKey.proofVersion) }
+    /// Whether a new key may have an `ApplicationKey.chosenProof`.
+    package var supportsChosenProofs: Bool { allMembersSupport(ApplicationKey.proofVersion) }
 
     /// A command was not proposed.
     mutating func heldBack(_ purpose: Purpose, by outdated: [NodeID]) {

@@ -56,7 +56,9 @@ extension NodeLoop {
                 {
                     return finish(ObjectOutcome(.refused(.hsmPolicy(obstacle))))
                 }
-                self.package(id, key, object, in: caller.partition, from: endpoint) { packaged in
+                let choices: [ApplicationKey] =
+                    self.snapshot.supportsChosenProofs ? self.catalog.proofChoices(for: key) : [key]
+                self.package(id, choices, object, in: caller.partition, from: endpoint) { packaged in
                     switch packaged {
                     // One identifier for request and operation: whoever wraps the key again computes the same proof.
                     case .success(let imported): self.ask(imported, id, origin, finish)
@@ -152,14 +154,14 @@ extension NodeLoop {
 
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on
     /// it.
+    /// - Parameter choices: The key with each proof to try.
     private func package(
-        _ id: RequestID, _ asked: ApplicationKey, _ object: UInt64, in slot: SlotNumber,
-        from endpoint: EndpointName, usesApprovedProof: Bool = true,
+        _ id: RequestID, _ choices: [ApplicationKey], _ object: UInt64, in slot: SlotNumber,
+        from endpoint: EndpointName,
         _ done: @escaping @Sendable (Result<ClientRequest, EndpointFailure>) -> Void
     ) {
         let targets = snapshot.catalog.importTargets
-        let key: ApplicationKey =
-            usesApprovedProof && snapshot.supportsApprovedProofs ? asked.withApprovedProof : asked
+        let key: ApplicationKey = choices[0]
         var replica = key.forReplicas
         // Only in the default partition does the label select the proof of a master key.
         if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == CKA.LABEL } }
@@ -174,11 +176,10 @@ extension NodeLoop {
                 return .success(request)
             }
             self.queue.async {
-                // The session object of an older provider may be unable to decrypt.
-                guard key != asked, case .failure(let failure) = imported, failure.mayBeRefusal,
-                    failure.function?.hasPrefix("C_Decrypt") == true
+                guard choices.count > 1, case .failure(let failure) = imported, failure.mayBeRefusal,
+                    failure.isFromProof
                 else { return done(imported) }
-                self.package(id, asked, object, in: slot, from: endpoint, usesApprovedProof: false, done)
+                self.package(id, Array(choices.dropFirst()), object, in: slot, from: endpoint, done)
             }
         }
     }

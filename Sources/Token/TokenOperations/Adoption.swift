@@ -25,7 +25,10 @@ extension TokenOperator {
         }
     }
 
-    func describe(_ foreign: ForeignObject, challenge: [UInt8], usesApprovedProof: Bool) throws -> HSMReply {
+    /// - Parameter choices: A secret key with each proof to try.
+    func describe(_ foreign: ForeignObject, challenge: [UInt8], choices: (ApplicationKey) -> [ApplicationKey])
+        throws -> HSMReply
+    {
         let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
         guard foreign.objectClass >= CKO.PRIVATE_KEY else {
             return .publicObject(
@@ -51,16 +54,17 @@ extension TokenOperator {
             of: object,
             [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS])
         let isExtractable = try session.attribute(.extractable, of: object) == true
-        if usesApprovedProof { key = key.withApprovedProof }
         guard let pair = kind.pair else {
             // The provider computes the check value only with a block cipher key that may encrypt.
             if !kind.isBlockCipher || !key.template.flag(CKA.ENCRYPT) {
                 key.template += try values(of: object, [CKA.CHECK_VALUE])
             }
-            let proof: KeyProof = try withProvingKey(object, key, isExtractable: isExtractable) {
-                try secretProof($0, kind, key, challenge)
+            return try firstProved(among: choices(key)) { key in
+                let proof: KeyProof = try withProvingKey(object, key, isExtractable: isExtractable) {
+                    try secretProof($0, kind, key, challenge)
+                }
+                return .foreignKey(key, proof, isExtractable: isExtractable)
             }
-            return .foreignKey(key, proof, isExtractable: isExtractable)
         }
         if pair.publicValue != nil, let half = try? foreignObject(foreign.name, .publicKey) {
             key.publicAttributes = try values(of: half, pair.publicAttributes)

@@ -63,6 +63,19 @@ extension TokenOperator {
         return Self.proof(SHA256.hash(output))
     }
 
+    /// The result of `body` for the first of a key's proofs that the HSM does not refuse.
+    func firstProved<Value>(among choices: [ApplicationKey], _ body: (ApplicationKey) throws -> Value) throws
+        -> Value
+    {
+        for key in choices.dropLast() {
+            if let value = try unlessRejected({ try body(key) }) { return value }
+        }
+        guard let last = choices.last else {
+            throw EndpointFailure(.mechanismMissing, detail: "no proof suits the key")
+        }
+        return try body(last)
+    }
+
     private func computation(
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey, _ challenge: [UInt8]
     ) throws -> [UInt8] {

@@ -12,16 +12,14 @@ extension TokenOperator {
     ) throws -> PackagedObject {
         let object = try forgottenObject(forgotten)
         let (key, kind) = try describe(object, forgotten.label, destinations)
-        func package(_ key: ApplicationKey) throws -> PackagedObject {
-            var packaged: PackagedObject = try self.package(
+        // The node may be of a version that knows only the usual proof.
+        return try firstProved(among: [key] + key.proofChoices.filter { $0 != key }) { key in
+            var packaged: PackagedObject = try package(
                 object, kind,
                 ObjectPackaging(object: 0, key: key, challenge: challenge, destinations: destinations))
             packaged.key = key
             return packaged
         }
-        guard key.withApprovedProof != key else { return try package(key) }
-        // The node may be of a version that knows only the first proof.
-        return try unlessRejected { try package(key) } ?? package(key.withApprovedProof)
     }
 
     func describe(

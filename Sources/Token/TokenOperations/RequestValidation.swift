@@ -95,7 +95,11 @@ extension EndpointRequest {
         case .checkReplica(let expected, _):
             try validate(.alternativeProofs(expected, expected.alternatives?.map(\.function) ?? []))
         case .packageRandomKey(let packaging): try validate(packaging)
-        case .describeForeign(_, let challenge, _): try validate(challenge: challenge)
+        case .describeForeign(_, let challenge, let use, _):
+            try validate(challenge: challenge)
+            guard use.map([CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.DERIVE].contains) != false else {
+                throw EndpointFailure(.invalidRequest, detail: "examine: no proof has this use")
+            }
         case .adoptObject(let specification, _): try validate(specification)
         }
     }

@@ -204,8 +204,11 @@ package final class TokenOperator {
             return try checkReplica(expected, alternativesFirst: alternativesFirst)
         case .tryKey(let trial): return try namingCrash(KeyTrial(self, trial).run)
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
-        case .describeForeign(let object, let challenge, let isApproved):
-            return .hsm(try describe(object, challenge: challenge, usesApprovedProof: isApproved == true))
+        case .describeForeign(let object, let challenge, let use, let mayChoose):
+            return .hsm(
+                try describe(object, challenge: challenge) {
+                    mayChoose == true ? $0.proofChoices : [$0.proved(by: use)]
+                })
         case .adoptObject(let specification, let foreign):
             return .made(adopted: try adoptObject(specification, from: foreign))
         }

@@ -163,3 +163,34 @@ def test_triple_des_master_key_is_adopted_where_it_only_derives(cluster):
     assert cluster.holders("CMS MK 4099") == list(TWO)
     cms = connect(cluster)
     assert cms.use("Decrypt", "DES3_ECB", cms.key("CMS MK 4099"), DES_CIPHERTEXT) == DES_PLAINTEXT
+
+
+@pytest.mark.parametrize(
+    ("key_type", "uses"),
+    [
+        pytest.param("DES3", ["ENCRYPT", "SIGN", "VERIFY"], marks=hsms(dict.fromkeys(TWO, "no-des-encrypt"))),
+        pytest.param("AES", ["SIGN", "WRAP", "UNWRAP"], marks=hsms(dict.fromkeys(TWO, "no-cmac"))),
+    ],
+    ids=["own-use", "added-use"],
+)
+def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, uses):
+    flags = {use: use in uses for use in ("ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE")}
+    template = TRIPLE_DES | {"KEY_TYPE": f"CKK_{key_type}"} | flags
+    with direct(cluster, "hsm-a") as token:
+        token.create("adopted", **template, VALUE=DES_KEY, EXTRACTABLE=True)
+    assert list(replicas(cluster.json(*ADOPT)).values()) == [list(TWO)]
+    assert [one["object"]["adopted"] for one in cluster.json(*ADOPT[:-1])] == [True]
+    cms = connect(cluster)
+    keys = [cms.key("adopted"), cms.create("imported", **template, VALUE=DES_KEY)]
+    cluster.cli("endpoints", "qualify", "--key-type=des-ede3", "--key-type=aes192")
+    size = {"VALUE_LEN": len(DES_KEY)} if key_type == "AES" else {}
+    keys.append(cms("C_GenerateKey", Mechanism(f"{key_type}_KEY_GEN"), template | size, Words()))
+    for key in keys:
+        assert cms.flags(key, *flags) == list(flags.values())
+    if key_type == "AES":
+        wrapped = cms.import_key("key", BLOCK, TOKEN=False, EXTRACTABLE=True)
+        assert [cms.wrap(key, wrapped) for key in keys[:2]] == [aes_key_wrap(DES_KEY, BLOCK)] * 2
+    else:
+        with direct(cluster, "hsm-a") as token:
+            expected = token.sign(token.key("adopted"), "DES3_CMAC")
+        assert [cms.sign(key, "DES3_CMAC") for key in keys[:2]] == [expected] * 2

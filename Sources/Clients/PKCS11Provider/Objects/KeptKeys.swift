@@ -263,7 +263,7 @@ extension ApplicationKey {
             helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
         }
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
-        let asked = withApprovedProof.forReplicas.template.filter {
+        let asked = (proofChoices.first ?? self).forReplicas.template.filter {
             uses.contains($0.type) && !helping.contains($0.type)
         }
         .map { WireAttribute($0.type, bytes: $0.value) }

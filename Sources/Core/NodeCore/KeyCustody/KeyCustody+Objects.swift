@@ -11,8 +11,9 @@ extension KeyCustody {
             case .success(let generate)?: startGeneration(generate, asking)
             case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
             case nil:
-                let key: ApplicationKey = supportsApprovedProofs ? application.withApprovedProof : application
-                startObject(key, requestID, asking) { .object(.generate($0), $1) }
+                let key: ApplicationKey? =
+                    supportsChosenProofs ? catalog.proofChoices(for: application).first : nil
+                startObject(key ?? application, requestID, asking) { .object(.generate($0), $1) }
             }
         // First, so that neither an error nor an approval request reveals another partition's object.
         case .change(let number, _)

@@ -129,10 +129,9 @@ extension KeyCustody {
         guard failure.mayBeRefusal, let key = catalog.keys[operation],
             key.generated != nil || KeyVariant.standard.contains(key.variant)
         else { return }
-        let isProof = ["C_Encrypt", "C_Decrypt", "C_Sign"].contains {
-            failure.function?.hasPrefix($0) == true
+        guard failure.isFromProof, let use = key.application?.proofUse else {
+            return question(key.variant, on: name)
         }
-        guard isProof, let use = key.application?.proofUse else { return question(key.variant, on: name) }
         take(RefusedCall(use, key: operation), from: name)
     }
 

@@ -17,7 +17,7 @@ struct ObservedView: Sendable {
     /// Every member is known to store them.
     var supportsAlternativeProofs = false
     var supportsCapabilities = false
-    var supportsApprovedProofs: Bool = false
+    var supportsChosenProofs: Bool = false
     var supportsPaddingRecord: Bool = false
 }
 

@@ -58,7 +58,7 @@ struct KeyCustody: Sendable {
     /// As in the latest `ObservedView`.
     var hasOlderMembers = true
     var supportsCapabilities = false
-    var supportsApprovedProofs: Bool = false
+    var supportsChosenProofs: Bool = false
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -93,7 +93,7 @@ struct KeyCustody: Sendable {
         if hasOlderMembers != view.hasOlderMembers { recovery.examined = nil }
         hasOlderMembers = view.hasOlderMembers
         alternativeProofs.isSupported = view.supportsAlternativeProofs
-        supportsApprovedProofs = view.supportsApprovedProofs
+        supportsChosenProofs = view.supportsChosenProofs
         supportsCapabilities = view.supportsCapabilities
         advanceView(view)
         advanceResults()

@@ -11,7 +11,7 @@ extension ManagedKey {
         return .hsm(
             .describeForeign(
                 foreignObject(named: original), challenge: challenge,
-                usesApprovedProof: application.isProvedByDecryption))
+                chosenProof: application.chosenProof))
     }
 
     /// Nil if the reply does not identify the key, as for a master key whose check value the HSM cannot compute.

@@ -101,7 +101,7 @@ extension ClusterEndpoints {
     ) async throws(ManagementError) -> [EndpointName]? {
         let description: HSMRequest = .describeForeign(
             object, challenge: requestID.challenge,
-            usesApprovedProof: await onLoop { $0.snapshot.supportsApprovedProofs })
+            mayChooseProof: await onLoop { $0.snapshot.supportsChosenProofs })
         let result = await call(name, .hsm(description), within: DiscoveryLimits.call)
         switch result {
         case .success(.hsm(.publicObject(let attributes))):

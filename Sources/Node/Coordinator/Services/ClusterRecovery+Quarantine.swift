@@ -227,7 +227,7 @@ extension ClusterRecovery {
             case .success(.packaged(let packaged)):
                 guard var key = packaged.key else { continue }
                 if key.kind?.isPair == true { key.publicAttributes = packaged.attributes }
-                return node.supportsApprovedProofs ? key.withApprovedProof : key
+                return key
             case .success: continue
             case .failure(let error): failure = error
             }

@@ -110,7 +110,7 @@ import Testing
             publicHalf: [ObjectAttribute(CKA.EC_POINT, [4, 1, 9])])
         let point = AttributeKey<[UInt8]>(AttributeType(0xD5A0_DB00))
         let nss = try accepted(pair, refusing: .templateIncomplete) { $0[point] != nil }
-        #expect(nss?[point] == [4, 1, 9])
+        #expect(nss?[point] == [9])
         #expect(throws: PKCS11Error.self) {
             try accepted(secret, refusing: .deviceError) { _ in false }
         }

@@ -1,6 +1,8 @@
 """A module that computes, but fails C_GetTokenInfo, is replaced if a new process would not have that fault."""
 
 import time
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -14,6 +16,14 @@ REPLACED = "C_GetTokenInfo fails in this process, but works in a new one"
 
 def loads(cluster, name):
     return cluster.calls(name).count("C_Initialize")
+
+
+def has_children(process):
+    for path in Path("/proc").glob("[0-9]*/status"):
+        with suppress(OSError):
+            if f"PPid:\t{process}\n" in path.read_text():
+                return True
+    return False
 
 
 def interrupt_with_login(cluster, name):
@@ -65,6 +75,11 @@ def test_hsms_that_fail_only_to_describe_their_tokens_stay_in_service(cluster):
 
     wait_for("two child processes for each HSM", has_tried_twice)
     assert cluster.processes(1) == processes
+    # A child that outlived its token host would write to the cluster's folder while that is being removed.
+    for name in TWO:
+        cluster.order(name)
+    hosts = cluster.processes(1)[1:]
+    wait_for("the end of the child processes", lambda: not any(map(has_children, hosts)))
 
 
 @pytest.mark.long

@@ -88,6 +88,7 @@ def test_triple_des_keys_are_replicated_between_hsms_that_only_decrypt(cluster):
     checked = partial(cms.create, "checked", **TRIPLE_DES, VALUE=DES_KEY)
     assert outcome(checked, CHECK_VALUE=bytes(3)) == "ATTRIBUTE_VALUE_INVALID"
     assert outcome(checked, CHECK_VALUE=bytes.fromhex("4eba73")) == "OK"
+    assert outcome(cms.create, "short", **TRIPLE_DES, VALUE=DES_KEY[:3]) == "ATTRIBUTE_VALUE_INVALID"
     generated = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES, Words())
     results = []
     for name in TWO:

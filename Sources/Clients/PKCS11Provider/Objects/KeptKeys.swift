@@ -94,6 +94,7 @@ extension Library {
             guard bytes == template.number(CKA_VALUE_LEN).map({ Int(clamping: $0) }) ?? bytes else {
                 throw Refusal(CKR_TEMPLATE_INCONSISTENT)
             }
+            guard bytes == kind.fixedBytes ?? bytes else { throw Refusal(CKR_ATTRIBUTE_VALUE_INVALID) }
             if key.needsLength {
                 key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(bytes)))
             }

@@ -261,9 +261,22 @@ def test_session_keys_pass_over_an_hsm_that_was_added_later(cluster):
             cluster.settle()
 
 
-# This test and the next leave the configuration changed.
+# This test leaves the configuration changed.
+def test_a_rejected_client_is_told_which_limit_to_raise(cluster):
+    reconfigure(cluster, limits={"connectionsPerClient": 1})
+    with cluster.application(cluster.client("limited", nodes=[1])):
+        said = execute("sh", "-c", 'pkcs11-tool --module "$0" --list-token-slots 2>&1 || true', cluster.provider)
+    assert re.search("connection rejected: node 1 .* raise limits.connectionsPerClient", said), said
+
+
+def without_session_key_failover(_, configuration):
+    configuration["keyProtection"] = {"sessionKeyFailover": False}
+
+
+# Each token has one token host. Several on one SoftHSM token can corrupt each other's view of it, and the key would be
+# lost when one is replaced for that reason.
+@pytest.mark.cluster(topology="attached", change=without_session_key_failover)
 def test_a_session_key_without_a_wrapped_copy_survives_its_connection(cluster):
-    reconfigure(cluster, keyProtection={"sessionKeyFailover": False})
     with cluster.application(cluster.client("cut")) as session:
         encrypt = new_session_key(session)
         expected = encrypt()
@@ -287,10 +300,3 @@ def test_a_session_key_without_a_wrapped_copy_survives_its_connection(cluster):
         for proxy in cluster.client_proxies.values():
             with proxy.broken(silent=False):
                 assert encrypt_with(key) == expected
-
-
-def test_a_rejected_client_is_told_which_limit_to_raise(cluster):
-    reconfigure(cluster, limits={"connectionsPerClient": 1})
-    with cluster.application(cluster.client("limited", nodes=[1])):
-        said = execute("sh", "-c", 'pkcs11-tool --module "$0" --list-token-slots 2>&1 || true', cluster.provider)
-    assert re.search("connection rejected: node 1 .* raise limits.connectionsPerClient", said), said

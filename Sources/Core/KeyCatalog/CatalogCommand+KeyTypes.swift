@@ -15,6 +15,7 @@ extension ApplicationKey.Kind {
 extension ApplicationKey {
     /// The command version that all nodes need for this key; nil if that of partitions is enough.
     package var commandVersion: UInt64? {
-        chosenProof != nil ? Self.proofVersion : kind?.commandVersion
+        guard chosenProof == nil else { return Self.proofVersion }
+        return kind?.commandVersion ?? (needsVersion16 ? CatalogCommand.mechanismVersion : nil)
     }
 }

@@ -52,9 +52,10 @@ def test_softhsm_stores_keys_again_after_it_has_misread_its_token(cluster):
 
     def is_replaced():
         assert cms.encrypt(key) == expected
-        return REPLACED in cluster.read("node-1/log")
+        return "hsmtokend[hsm-a]: logged in" in cluster.read("node-1/log").partition(REPLACED)[2]
 
     wait_for("a new token host", is_replaced)
+    cluster.settle()
     cms.generate("second", ENCRYPT=True)
     await_replicas(cluster, "second", TWO)
 

@@ -32,9 +32,7 @@ extension KeyCustody {
             startMasterKeyImport(generate, checkValue: request.keyCheckValue, asking)
         case .failure(let problem)?: answer(asking.ticket, .refused(.catalog(.objectRefused(problem))))
         case nil:
-            startObject(application, request.requestID, asking) {
-                .keepObject($0, $1, keyCheckValue: request.keyCheckValue)
-            }
+            startObject(application, request.requestID, importedCheckValue: request.keyCheckValue, asking)
         }
     }
 

@@ -13,7 +13,7 @@ extension KeyCustody {
             case nil:
                 let key: ApplicationKey? =
                     supportsChosenProofs ? catalog.proofChoices(for: application).first : nil
-                startObject(key ?? application, requestID, asking) { .object(.generate($0), $1) }
+                startObject(key ?? application, requestID, importedCheckValue: nil, asking)
             }
         // First, so that neither an error nor an approval request reveals another partition's object.
         case .change(let number, _)
@@ -63,82 +63,6 @@ extension KeyCustody {
         else { return nil }
         guard slot != Partition.defaultSlot else { return .objectRefused(.masterLabel) }
         return catalog.labelRefusal(for: attributes, in: slot, key: key)
-    }
-
-    /// Has the log make an application's own key, or goes on waiting for it.
-    mutating func startObject(
-        _ application: ApplicationKey, _ requestID: RequestID, _ asking: Asking,
-        command: (ApplicationKey, ObjectOrder) -> CatalogCommand
-    ) {
-        let ticket = asking.ticket
-        if let key = catalog.key(ofRequest: requestID), key.application?.mechanism == application.mechanism,
-            key.partition == asking.partition
-        {
-            return awaitKey(key, for: ticket)
-        }
-        if application.kind?.isPair == false,
-            let refusal = catalog.labelRefusal(for: application.template, in: asking.partition)
-        {
-            return answer(ticket, .refused(.catalog(refusal)))
-        }
-        var (application, order) = (application, objectOrder(requestID, asking))
-        if application.needsVersion16 { order.version = CatalogCommand.mechanismVersion }
-        order.version = application.commandVersion ?? order.version
-        // An older node would not store it.
-        if order.owner == nil { application.isLocalCopy = nil }
-        if !catalog.hasKeySafeguards { application.origin = nil }
-        if asking.owner != nil,
-            catalog.needsSingleReplica(application, in: asking.partition, minimum: settings.minimumReplicas)
-        {
-            application.isSingleReplica = true
-            (order.minimumReplicas, order.repairSources) = (1, 0)
-        }
-        // The audit key can be replaced, so one replica is better than an unsigned log.
-        let isAuditKey = requestID.isReserved && !requestID.generatesStorageKey
-        if isAuditKey,
-            catalog.auditKeyRefusal != nil
-                || !catalog.canReplicate(application, minimum: order.minimumReplicas)
-        {
-            order.minimumReplicas = 1
-            if supportsCapabilities {
-                (application.isSingleReplica, order.repairSources, order.version) = (
-                    true, 0, KeyCapabilities.version
-                )
-            }
-        } else if application.isSingleReplica != true, let variant = KeyVariant(application),
-            let refusal = policyRefusal(
-                KeyShape(
-                    variant, isImported: application.isImported == true,
-                    isSealed: catalog.sealsKeys && application.masterAlgorithm != nil,
-                    proofUse: application.proofUse),
-                minimum: order.minimumReplicas)
-        {
-            guard isAuditKey else { return answer(ticket, .refused(refusal)) }
-            order.minimumReplicas = 1
-            return submit(command(application, order), for: ticket)
-        }
-        // A leader that has just begun may not know its own token hosts yet; then the saga waits for them.
-        let able = catalog.endpointsAble(toHold: application, order.minimumReplicas)
-        guard able.count >= order.minimumReplicas || able.count == catalog.presentEndpoints.count else {
-            return answer(ticket, .refused(.catalog(.objectRefused(.mechanism))))
-        }
-        let usable = catalog.endpointsInService.filter { known.isUsable($0) && able.contains($0) }
-        let isSettled = moment.now - since >= settings.leaderPatience
-        guard usable.count >= order.minimumReplicas || !isSettled else {
-            return answer(
-                ticket, .refused(.notEnoughEndpoints(inService: usable, needed: order.minimumReplicas)))
-        }
-        let unavailable =
-            application.isSingleReplica == true ? [] : placement(on: usable, able: able).missingSites
-        guard unavailable.isEmpty || !isSettled else {
-            return answer(ticket, .refused(.sitesUnavailable(unavailable)))
-        }
-        guard
-            catalog.pendingKeys.count(where: { $0.partition == asking.partition }) < settings.pendingRequests
-        else {
-            return answer(ticket, .refused(.overloaded))
-        }
-        submit(command(application, order), for: ticket)
     }
 
     func objectOrder(_ requestID: RequestID, _ asking: Asking) -> ObjectOrder {

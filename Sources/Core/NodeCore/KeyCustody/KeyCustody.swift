@@ -41,6 +41,8 @@ struct KeyCustody: Sendable {
     var trials: [EndpointName: Instant] = [:]
     /// Generate requests that wait for scans before a number is given out.
     var waiting: [WaitingGeneration] = []
+    /// Requests for applications' keys that wait for an HSM to return or to leave service.
+    var waitingObjects: [WaitingObject] = []
     /// The wrapped keys of imports that are not finished, by request.
     var imports: [ImportID: HeldImport] = [:]
     /// Who waits for the end of a key.
@@ -105,6 +107,7 @@ struct KeyCustody: Sendable {
         advanceSealing()
         advanceScans()
         advanceWaitingGenerations()
+        advanceWaitingObjects()
         advanceKeys()
         advanceCopies()
         advanceRecovery()
@@ -207,7 +210,8 @@ struct KeyCustody: Sendable {
 
     /// Who waits for an answer, in the order in which they are told when this node leads no more.
     var tickets: [Ticket] {
-        waiting.map(\.asking.ticket) + waiters.sorted { $0.key < $1.key }.flatMap(\.value)
+        waiting.map(\.asking.ticket) + waitingObjects.map(\.asking.ticket)
+            + waiters.sorted { $0.key < $1.key }.flatMap(\.value)
             + fillings.sorted { $0.key < $1.key }.flatMap(\.value.waiters)
     }
 }

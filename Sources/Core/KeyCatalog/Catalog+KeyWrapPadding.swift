@@ -6,7 +6,7 @@ import ClusterModel
 /// What the catalog knows about an HSM's CKM_AES_KEY_WRAP_PAD. HSMs with equal evidence are taken to mean the same.
 package struct PaddingEvidence: Hashable, Sendable, Codable {
     /// The command version from which nodes store the cluster's choice.
-    package static let version: UInt64 = 20
+    package static let version: UInt64 = ApplicationKey.proofVersion
 
     /// The trial at enrolment found a mechanism for RFC 5649.
     var hasRFC5649: Bool
@@ -16,15 +16,24 @@ package struct PaddingEvidence: Hashable, Sendable, Codable {
     var provesRFC5649: Bool { hasRFC5649 && alternatives.isEmpty }
 }
 
+/// The endpoints that list CKM_AES_KEY_WRAP_PAD, in the order of their names.
+package struct KeyWrapPaddingSplit: Sendable {
+    package var serving: [EndpointName] = []
+    /// They must not serve it.
+    package var others: [EndpointName] = []
+}
+
 extension Catalog {
-    /// The endpoints that must not serve CKM_AES_KEY_WRAP_PAD. An outage does not change them.
+    /// An outage does not change the result.
     /// - Parameter mechanisms: The list of an endpoint, if it is known.
-    package func endpointsWithOtherKeyWrapPadding(
-        among names: [EndpointName], mechanisms: (EndpointName) -> [MechanismDescription]?
-    ) -> Set<EndpointName> {
+    package func keyWrapPaddingSplit(
+        of names: [EndpointName], mechanisms: (EndpointName) -> [MechanismDescription]?
+    ) -> KeyWrapPaddingSplit {
         let found: [EndpointName: PaddingEvidence] = paddingEvidence(of: names, mechanisms)
-        guard let chosen = keyWrapPadding(among: found) else { return [] }
-        return Set(found.filter { $0.value != chosen }.keys)
+        guard let chosen = keyWrapPadding(among: found) else { return KeyWrapPaddingSplit() }
+        let listing: [EndpointName] = found.keys.sorted()
+        return KeyWrapPaddingSplit(
+            serving: listing.filter { found[$0] == chosen }, others: listing.filter { found[$0] != chosen })
     }
 
     /// The meaning to record. Nil if one has been recorded, or if the cluster is still being set up.

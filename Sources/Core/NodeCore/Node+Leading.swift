@@ -62,7 +62,6 @@ extension Node {
         view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
         view.supportsChosenProofs = supportsChosenProofs
-        view.supportsPaddingRecord = allMembersSupport(PaddingEvidence.version)
         stepCustody(.continued(view))
     }
 

@@ -239,9 +239,7 @@ extension DirectoryPublisher {
         }
 
         let inService = Set(node.catalog.endpointsInService)
-        let otherPadding = node.catalog.endpointsWithOtherKeyWrapPadding(among: names) {
-            node.mechanisms(of: $0)
-        }
+        let otherPadding = node.catalog.keyWrapPaddingSplit(of: names) { node.mechanisms(of: $0) }.others
         let offered = MechanismOffers(
             endpoints: names.map {
                 MechanismOffers.Endpoint(

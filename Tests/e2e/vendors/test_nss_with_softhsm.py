@@ -41,6 +41,9 @@ def test_ec_key_that_nss_has_received_is_passed_on(cluster):
 @NSS
 @pytest.mark.parametrize("is_stored", [True, False], ids=["token", "session"])
 def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster, is_stored):
+    def answer(question):
+        return cluster.status()["availability"][question]["detail"]
+
     with cluster.application() as session:
         wrapping = session.create("wrapping", **AES, TOKEN=is_stored, VALUE=BLOCK, WRAP=True, UNWRAP=True)
 
@@ -55,9 +58,11 @@ def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster, is_store
         key = session("C_UnwrapKey", PADDED, wrapping, before, AES | {"ENCRYPT": True}, Words())
         assert session.encrypt(key) == software_encrypt(BLOCK)
         assert "CKM_AES_KEY_WRAP_PAD depend on hsm-a, because soft" in causes(cluster, "uses-refused")
+        assert "losing hsm-a would stop calls with CKM_AES_KEY_WRAP_PAD" in answer("nextFailure")
         serve_from(cluster, "soft", ["hsm-a"])
         session.find("wrapping")
         assert outcome(wrap) == "DEVICE_ERROR"
+        assert "no working HSM serves calls with CKM_AES_KEY_WRAP_PAD" in answer("useKeys")
 
 
 @NSS

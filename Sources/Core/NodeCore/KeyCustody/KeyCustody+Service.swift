@@ -17,8 +17,8 @@ struct ObservedView: Sendable {
     /// Every member is known to store them.
     var supportsAlternativeProofs = false
     var supportsCapabilities = false
+    /// Every member also stores the key wrap padding, which came with the same version.
     var supportsChosenProofs: Bool = false
-    var supportsPaddingRecord: Bool = false
 }
 
 extension ObservedView {
@@ -41,7 +41,7 @@ extension KeyCustody {
             if endpoint.withdrawal == .trial { expireTrial(of: name) }
         }
         for name in trials.keys where catalog.endpoints[name]?.withdrawal != .trial { trials[name] = nil }
-        if view.supportsPaddingRecord, let padding = catalog.unrecordedKeyWrapPadding {
+        if view.supportsChosenProofs, let padding = catalog.unrecordedKeyWrapPadding {
             proposeUpkeep("padding", .hsm(.recordKeyWrapPadding(padding)))
         }
     }

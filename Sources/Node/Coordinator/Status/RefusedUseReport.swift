@@ -47,10 +47,15 @@ struct RefusedUseReport {
     }
 
     private static let namedUses: Int = 3
+    private static let paddedCalls: String = "calls with CKM_AES_KEY_WRAP_PAD"
     private var limits: [Limit] = []
+    private let padding: KeyWrapPaddingSplit
 
     /// - Parameter keys: Called only if an HSM has refused a use.
     init(_ node: Node, keys: () -> Set<Keys>) {
+        padding = node.catalog.keyWrapPaddingSplit(
+            of: node.catalog.presentEndpoints.filter { node.catalog.endpoints[$0]?.isEnrolled == true }
+        ) { node.mechanisms(of: $0) }
         let records: [(name: EndpointName, entries: [KeyCapabilities])] = node.catalog.presentEndpoints.map {
             ($0, node.catalog.profile(of: $0).keys ?? [])
         }
@@ -107,6 +112,13 @@ struct RefusedUseReport {
                     + "'hsmcluster endpoints qualify \(limit.refusing[0])'",
                 affected: limit.refusing.map(AffectedItem.endpoint))
         }
+        guard !padding.others.isEmpty else { return }
+        list.add(
+            .usesRefused, .info,
+            cause: "\(Self.paddedCalls) depend on \(padding.serving.listed()), because "
+                + "\(padding.others.listed()) may pad keys differently",
+            remedy: "use CKM_AES_KEY_WRAP_KWP; removing the HSMs that serve these calls changes their format",
+            affected: padding.others.map(AffectedItem.endpoint))
     }
 
     /// Names the calls that fail although their keys can be used, and those that the loss of one HSM would stop.
@@ -124,6 +136,14 @@ struct RefusedUseReport {
                 failing.append("too few working HSMs allow \(limit.calls)")
             } else if working.count == needed, holders > needed {
                 atRisk.append("losing \(working.listed(with: "or")) would stop \(limit.calls)")
+            }
+        }
+        if padding.others.contains(where: usable.contains) {
+            let working: [EndpointName] = padding.serving.filter(usable.contains)
+            if working.isEmpty {
+                failing.append("no working HSM serves \(Self.paddedCalls)")
+            } else if working.count == 1 {
+                atRisk.append("losing \(working[0]) would stop \(Self.paddedCalls)")
             }
         }
         use.detail += Self.exceptions(failing)

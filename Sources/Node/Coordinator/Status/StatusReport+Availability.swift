@@ -40,7 +40,6 @@ extension StatusReport {
             Set(keysInUse.map { RefusedUseReport.Keys(variant: $0.variant, group: group(of: $0)) })
         }
         refusals.addConditions(to: &list)
-        addKeyWrapPadding(to: &list)
         refusals.qualify(&use, &next, usable: model.usable)
         guard mayBeCutOff(model) else {
             return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)

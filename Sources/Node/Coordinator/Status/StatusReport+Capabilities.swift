@@ -48,25 +48,6 @@ extension StatusReport {
         }
     }
 
-    /// Names the HSMs that list CKM_AES_KEY_WRAP_PAD but are not asked for it.
-    func addKeyWrapPadding(to list: inout ConditionList) {
-        let names: [EndpointName] = node.catalog.presentEndpoints.filter { name in
-            node.catalog.endpoints[name]?.isEnrolled == true
-                && node.mechanisms(of: name)?.contains { $0.type == CKM.AES_KEY_WRAP_PAD } == true
-        }
-        let others: Set<EndpointName> = node.catalog.endpointsWithOtherKeyWrapPadding(among: names) {
-            node.mechanisms(of: $0)
-        }
-        guard !others.isEmpty else { return }
-        list.add(
-            .usesRefused, .info,
-            cause:
-                "calls with CKM_AES_KEY_WRAP_PAD depend on \(names.filter { !others.contains($0) }.listed()), "
-                + "because \(others.sorted().listed()) may pad keys differently",
-            remedy: "use CKM_AES_KEY_WRAP_KWP; removing the HSMs that serve these calls changes their format",
-            affected: others.sorted().map(AffectedItem.endpoint))
-    }
-
     /// Set if the audit log cannot be signed, however long one waits.
     var auditKeyCondition: Condition? {
         let (catalog, remedy): (Catalog, String) = (

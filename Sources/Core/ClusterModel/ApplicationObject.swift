@@ -151,6 +151,9 @@ package enum ObjectRequest: Hashable, Sendable, Codable {
 
 /// A token host is asked to wrap a session object that shall become a key of the cluster.
 package struct ObjectPackaging: Hashable, Sendable, Codable {
+    /// Begins the failure for a value whose length does not suit the key.
+    package static let lengthReason: String = "the application's key does not have"
+
     /// The token host's number of the object.
     package var object: UInt64
     /// What it is to become. Whether it is a master key decides how it proves itself.

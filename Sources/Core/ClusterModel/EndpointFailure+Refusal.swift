@@ -2,6 +2,8 @@
 // value is part of that text.
 
 extension EndpointFailure {
+    /// Part of the reason for abandoning a key that might be created with another proof.
+    package static let proofReason: String = "an HSM refuses the computation that verifies its replicas"
     private static let refusedPrefix: String = "the HSMs have refused the key (0x"
 
     /// Whether the HSM may lack a capability. Modules also report that with errors that have other causes.
@@ -12,9 +14,10 @@ extension EndpointFailure {
             returnValue)
     }
 
-    /// Whether a function has failed with which the proofs of secret keys are computed.
-    package var isFromProof: Bool {
-        ["C_Encrypt", "C_Decrypt", "C_Sign", "C_DeriveKey"].contains { function?.hasPrefix($0) == true }
+    /// Whether the HSM may have refused a function with which the proofs of secret keys are computed.
+    package var refusesProof: Bool {
+        let functions: [String] = ["C_Encrypt", "C_Decrypt", "C_Sign", "C_DeriveKey"]
+        return mayBeRefusal && functions.contains { function?.hasPrefix($0) == true }
     }
 
     /// Whether C_GenerateKey or C_GenerateKeyPair has failed.

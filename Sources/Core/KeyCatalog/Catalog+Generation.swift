@@ -141,6 +141,20 @@ extension Catalog {
         return .key(key)
     }
 
+    mutating func changeProof(
+        of operation: OperationID, to use: UInt64, _ changes: inout [RowChange]
+    ) throws(CatalogRefusal) -> CatalogOutcome {
+        var key = try pendingKey(operation)
+        // The check value of an imported or adopted key was computed with its proof.
+        guard key.importedCheckValue == nil,
+            let choice = key.application?.proofChoices.first(where: { $0.provingAttribute == use })
+        else { throw .outOfBounds("the key cannot be verified with this use") }
+        (key.application, key.generated, key.replicas) = (choice, nil, [:])
+        for position in key.attempts.indices { key.attempts[position].isDiscarded = true }
+        store(key, &changes)
+        return .key(key)
+    }
+
     mutating func recordReplica(
         _ operation: OperationID, _ identity: KeyIdentity, _ endpoint: EndpointName, _ proof: KeyProof,
         _ isExtractable: Bool, _ time: Int64, _ changes: inout [RowChange]

@@ -22,6 +22,8 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case recordAlternativeProofs(KeyIdentity, [AlternativeProof])
     /// A meaning that is already recorded stays as it is.
     case recordKeyWrapPadding(PaddingEvidence)
+    /// Starts the generation of a pending key again, with replicas that are verified with this use.
+    case changeProof(OperationID, use: UInt64)
 
     var description: CommandDescription {
         switch self {
@@ -77,6 +79,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
             }
         case .recordAlternativeProofs: .internalStep(version: AlternativeProof.version)
         case .recordKeyWrapPadding: .internalStep(version: PaddingEvidence.version)
+        case .changeProof: .internalStep(version: ApplicationKey.proofVersion)
         }
     }
 
@@ -176,6 +179,7 @@ extension Catalog {
             }
             counters.keyWrapPadding = counters.keyWrapPadding ?? padding
             storeCounters(&changes)
+        case .changeProof(let operation, let use): return try changeProof(of: operation, to: use, &changes)
         case .restoreUses(let operation, let uses):
             guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
             else {

@@ -58,17 +58,39 @@ extension NodeLoop {
                 }
                 let choices: [ApplicationKey] =
                     self.snapshot.supportsChosenProofs ? self.catalog.proofChoices(for: key) : [key]
-                self.package(id, choices, object, in: caller.partition, from: endpoint) { packaged in
-                    switch packaged {
-                    // One identifier for request and operation: whoever wraps the key again computes the same proof.
-                    case .success(let imported): self.ask(imported, id, origin, finish)
-                    case .failure(let failure):
-                        if failure.isCrash {
-                            self.recordCrash("endpoint \(endpoint), key import", by: origin)
-                        }
-                        finish(ObjectOutcome(failure))
+                self.keep(object, as: choices[...], id, of: caller, on: endpoint, finish)
+            }
+        }
+    }
+
+    /// Imports a session object with the first proof that enough HSMs compute. Runs on the queue.
+    private func keep(
+        _ object: UInt64, as choices: ArraySlice<ApplicationKey>, _ id: RequestID,
+        of caller: ApplicationCaller,
+        on endpoint: EndpointName, _ done: @escaping @Sendable (ObjectOutcome) -> Void
+    ) {
+        let (origin, others): (RequestOrigin, ArraySlice<ApplicationKey>) = (
+            RequestOrigin(caller, id), choices.dropFirst()
+        )
+        package(id, choices[choices.startIndex], object, in: caller.partition, from: endpoint) { packaged in
+            switch packaged {
+            // One identifier for request and operation: whoever wraps the key again computes the same proof.
+            case .success(let imported):
+                self.ask(imported, id, origin) { outcome in
+                    guard !others.isEmpty, case .refused(_, let reason) = outcome,
+                        reason.contains(EndpointFailure.proofReason)
+                    else { return done(outcome) }
+                    // The log has the failed key under this ID. A repeated request derives the same next one.
+                    self.queue.async {
+                        self.keep(
+                            object, as: others, id.derived(for: "proof"), of: caller, on: endpoint, done)
                     }
                 }
+            case .failure(let failure) where failure.refusesProof && !others.isEmpty:
+                self.keep(object, as: others, id, of: caller, on: endpoint, done)
+            case .failure(let failure):
+                if failure.isCrash { self.recordCrash("endpoint \(endpoint), key import", by: origin) }
+                done(ObjectOutcome(failure))
             }
         }
     }
@@ -154,14 +176,12 @@ extension NodeLoop {
 
     /// Has the token host that holds a session object wrap it for every endpoint. Runs on the queue, and calls back on
     /// it.
-    /// - Parameter choices: The key with each proof to try.
     private func package(
-        _ id: RequestID, _ choices: [ApplicationKey], _ object: UInt64, in slot: SlotNumber,
+        _ id: RequestID, _ key: ApplicationKey, _ object: UInt64, in slot: SlotNumber,
         from endpoint: EndpointName,
         _ done: @escaping @Sendable (Result<ClientRequest, EndpointFailure>) -> Void
     ) {
         let targets = snapshot.catalog.importTargets
-        let key: ApplicationKey = choices[0]
         var replica = key.forReplicas
         // Only in the default partition does the label select the proof of a master key.
         if slot != Partition.defaultSlot { replica.template.removeAll { $0.type == CKA.LABEL } }
@@ -175,12 +195,7 @@ extension NodeLoop {
                 else { return .failure(EndpointFailure(.invalidRequest, detail: "unexpected response")) }
                 return .success(request)
             }
-            self.queue.async {
-                guard choices.count > 1, case .failure(let failure) = imported, failure.mayBeRefusal,
-                    failure.isFromProof
-                else { return done(imported) }
-                self.package(id, Array(choices.dropFirst()), object, in: slot, from: endpoint, done)
-            }
+            self.queue.async { done(imported) }
         }
     }
 }
@@ -250,9 +265,11 @@ extension ObjectOutcome {
             case .keyNotExtractable: CKR.KEY_UNEXTRACTABLE
             case .mechanismMissing where failure.detail.contains(KeyWrap.lengthReason):
                 CKR.ATTRIBUTE_VALUE_INVALID
+            case .keyMismatch where failure.detail.hasPrefix(ObjectPackaging.lengthReason):
+                CKR.ATTRIBUTE_VALUE_INVALID
             // The provider asks another HSM after either of these. The function tells a failed proof from a missing
             // key wrap, because released nodes and token hosts could not decode a further kind of failure.
-            case .mechanismMissing where failure.function == "C_SignInit": CKR.MECHANISM_INVALID
+            case .mechanismMissing where failure.refusesProof: CKR.MECHANISM_INVALID
             case .mechanismMissing: CKR.KEY_UNEXTRACTABLE
             case .returnValue: failure.returnValue ?? CKR.DEVICE_ERROR
             default: CKR.DEVICE_ERROR

@@ -63,7 +63,7 @@ extension TokenOperator {
         }
         guard kind.isPair || value.count == packaging.key.secretBytes else {
             throw EndpointFailure(
-                .keyMismatch, detail: "the application's key does not have the stated length")
+                .keyMismatch, detail: "\(ObjectPackaging.lengthReason) the stated length")
         }
         var unwrapped = packaging
         unwrapped.destinations = []
@@ -122,7 +122,7 @@ extension TokenOperator {
     /// Where the package shows its length, it shows whether the key is what it was said to be.
     private func checked(_ wrapped: WrappedKey, bytes: Int) throws -> WrappedKey {
         guard wrapped.mayHold(bytes: bytes) else {
-            throw EndpointFailure(.keyMismatch, detail: "the application's key does not have \(bytes) bytes")
+            throw EndpointFailure(.keyMismatch, detail: "\(ObjectPackaging.lengthReason) \(bytes) bytes")
         }
         return wrapped
     }

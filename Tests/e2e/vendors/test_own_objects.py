@@ -8,16 +8,20 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import outcome, software_encrypt
 from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
+from e2e.vendors.test_capabilities import P384
 from e2e.vendors.test_policies import TWO, hsms
 
 pytestmark = pytest.mark.short
 
-P384 = bytes.fromhex("06052b81040022")
 TRIPLE_DES = STORED | {"CLASS": "CKO_SECRET_KEY", "KEY_TYPE": "CKK_DES3", "ENCRYPT": True, "DECRYPT": True}
 # The first example of NIST SP 800-67, revision 1, appendix B.
 DES_KEY = bytes.fromhex("0123456789abcdef23456789abcdef01456789abcdef0123")
 DES_PLAINTEXT, DES_CIPHERTEXT = b"The qufc", bytes.fromhex("a826fd8ce53b855f")
 ADOPT = ["keys", "adopt", "--endpoint", "hsm-a", "--all"]
+
+
+def only(*uses):
+    return {use: use in uses for use in ("ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE")}
 
 
 def replicas(outcomes):
@@ -124,7 +128,7 @@ def test_adopted_pair_works_although_no_hsm_creates_its_curve_any_more(cluster):
 @pytest.mark.parametrize("use", ["UNWRAP", "VERIFY"])
 @hsms(dict.fromkeys(TWO, "no-des-encrypt"))
 def test_triple_des_key_with_only_a_legacy_use_is_replicated(cluster, use):
-    uses = dict.fromkeys(["ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE"], False) | {use: True}
+    uses = only(use)
     template = TRIPLE_DES | uses
     with direct(cluster, "hsm-a") as token:
         token.create("adopted", **template, VALUE=DES_KEY, EXTRACTABLE=True)
@@ -167,15 +171,14 @@ def test_triple_des_master_key_is_adopted_where_it_only_derives(cluster):
 
 
 @pytest.mark.parametrize(
-    ("key_type", "uses"),
+    ("key_type", "flags"),
     [
-        pytest.param("DES3", ["ENCRYPT", "SIGN", "VERIFY"], marks=hsms(dict.fromkeys(TWO, "no-des-encrypt"))),
-        pytest.param("AES", ["SIGN", "WRAP", "UNWRAP"], marks=hsms(dict.fromkeys(TWO, "no-cmac"))),
+        pytest.param("DES3", only("ENCRYPT", "SIGN", "VERIFY"), marks=hsms(dict.fromkeys(TWO, "no-des-encrypt"))),
+        pytest.param("AES", only("SIGN", "WRAP", "UNWRAP"), marks=hsms(dict.fromkeys(TWO, "no-cmac"))),
     ],
     ids=["own-use", "added-use"],
 )
-def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, uses):
-    flags = {use: use in uses for use in ("ENCRYPT", "DECRYPT", "SIGN", "VERIFY", "WRAP", "UNWRAP", "DERIVE")}
+def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, flags):
     template = TRIPLE_DES | {"KEY_TYPE": f"CKK_{key_type}"} | flags
     with direct(cluster, "hsm-a") as token:
         token.create("adopted", **template, VALUE=DES_KEY, EXTRACTABLE=True)
@@ -183,7 +186,6 @@ def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, uses)
     assert [one["object"]["adopted"] for one in cluster.json(*ADOPT[:-1])] == [True]
     cms = connect(cluster)
     keys = [cms.key("adopted"), cms.create("imported", **template, VALUE=DES_KEY)]
-    cluster.cli("endpoints", "qualify", "--key-type=des-ede3", "--key-type=aes192")
     size = {"VALUE_LEN": len(DES_KEY)} if key_type == "AES" else {}
     keys.append(cms("C_GenerateKey", Mechanism(f"{key_type}_KEY_GEN"), template | size, Words()))
     for key in keys:
@@ -195,3 +197,43 @@ def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, uses)
         with direct(cluster, "hsm-a") as token:
             expected = token.sign(token.key("adopted"), "DES3_CMAC")
         assert [cms.sign(key, "DES3_CMAC") for key in keys[:2]] == [expected] * 2
+
+
+@pytest.mark.parametrize("way", ["generate", "import", "adopt", "adopt-after-trial"])
+@hsms(TWO | {"hsm-b": "no-des-encrypt"})
+def test_first_key_gets_a_proof_that_both_hsms_compute(cluster, way):
+    cms, template = connect(cluster), TRIPLE_DES | only("ENCRYPT", "SIGN", "VERIFY") | {"LABEL": b"first"}
+    if way == "generate":
+        cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words())
+    elif way == "import":
+        # The token host that receives the value proves it first. Only hsm-a passes that, and hsm-b then fails.
+        cluster.order("hsm-b", "C_CreateObject 0x30 once")
+        cms("C_CreateObject", template | {"VALUE": DES_KEY}, Words())
+    else:
+        if way == "adopt-after-trial":
+            cluster.cli("endpoints", "qualify", "--key-type=des-ede3")
+        with direct(cluster, "hsm-a") as token:
+            token("C_CreateObject", template | {"VALUE": DES_KEY, "EXTRACTABLE": True}, Words())
+        assert list(replicas(cluster.json(*ADOPT)).values()) == [list(TWO)]
+    key = cms.key("first")
+    expected = cms.sign(key, "DES3_CMAC")
+    cluster.cli("endpoints", "drain", "hsm-a", "--yes")
+    cluster.order("hsm-a", "C_SignInit 0x30")
+    assert cms.sign(key, "DES3_CMAC") == expected
+    if way == "adopt-after-trial":
+        assert "copying" not in cluster.read("node-1/log")
+
+
+@hsms(dict.fromkeys(TWO, "no-des-encrypt"))
+def test_key_that_no_hsm_can_use_is_refused_with_the_cause(cluster):
+    cms, template = connect(cluster), TRIPLE_DES | only("ENCRYPT")
+    assert outcome(cms, "C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words()) == "ACTION_PROHIBITED"
+    assert "refuses the computation that verifies its replicas" in cluster.read("node-1/log")
+
+
+@hsms(TWO)
+def test_unwrapped_value_of_the_wrong_length_is_invalid(cluster):
+    cms = connect(cluster)
+    unwrap = partial(cms, "C_UnwrapKey", Mechanism("AES_KEY_WRAP"), cms.import_key("wrapping", BLOCK, UNWRAP=True))
+    results = [outcome(unwrap, aes_key_wrap(BLOCK, DES_KEY[:size]), TRIPLE_DES, Words()) for size in (16, 24)]
+    assert results == ["ATTRIBUTE_VALUE_INVALID", "OK"]

@@ -38,6 +38,10 @@ extension KeyCustody {
             }
         }
         if !isLate {
+            if failures.contains(where: \.refusesProof) || failures.isEmpty && isProofRuledOut(key) {
+                if changeProof(of: key, work) { return true }
+                parts.insert(EndpointFailure.proofReason, at: 0)
+            }
             if failures.isEmpty,
                 let obstacle = catalog.policyObstacle(
                     to: key.shape, minimum: key.minimumReplicas, among: catalog.presentEndpoints)
@@ -48,6 +52,24 @@ extension KeyCustody {
             parts.insert(isFull ? EndpointFailure.fullReason : EndpointFailure.refusedReason(failures), at: 0)
         }
         proposeStep(key.operation, .failKey(key.operation, reason: parts.joined(separator: "; ")))
+        return true
+    }
+
+    private func isProofRuledOut(_ key: ManagedKey) -> Bool {
+        catalog.presentEndpoints.contains { catalog.proofObstacle(to: key.shape, on: $0) != nil }
+    }
+
+    /// Generates the key again with a proof that has not been tried. False if there is none.
+    private mutating func changeProof(of key: ManagedKey, _ work: KeyWork) -> Bool {
+        guard supportsChosenProofs, key.importedCheckValue == nil, let application = key.application else {
+            return false
+        }
+        let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
+        let uses: [UInt64] = catalog.proofChoices(for: application).compactMap(\.provingAttribute)
+        guard let use = uses.first(where: { !refused.contains($0) }) else { return false }
+        works[key.operation]?.refusedProofs = refused
+        works[key.operation]?.failures = [:]
+        discard(key, by: .hsm(.changeProof(key.operation, use: use)))
         return true
     }
 
@@ -138,10 +160,14 @@ extension KeyCustody {
         return isRefused ? started.first?.failure : nil
     }
 
-    /// Starts the key again. Idle copies forget their failures; the others end with their responses.
     private mutating func discard(_ generated: ManagedKey.Generated, of key: ManagedKey) {
+        discard(key, by: .discardGenerated(key.operation, identity: generated.identity))
+    }
+
+    /// Starts the key again. Idle copies forget their failures; the others end with their responses.
+    private mutating func discard(_ key: ManagedKey, by command: CatalogCommand) {
         copies = copies.filter { $0.key.operation != key.operation || $0.value.isUnderWay }
-        proposeStep(key.operation, .discardGenerated(key.operation, identity: generated.identity))
+        proposeStep(key.operation, command)
     }
 
     mutating func advanceActivation(_ key: ManagedKey, _ work: KeyWork) {

@@ -207,6 +207,8 @@ struct KeyWork: Sendable {
     var endedAt: Instant?
     /// Where generating failed, with the number of failures and when to try again.
     var failures: [EndpointName: StepFailure] = [:]
+    /// The uses with which too few HSMs could verify it.
+    var refusedProofs: [UInt64?] = []
     /// How many token hosts have crashed while generating it.
     var crashes = 0
     /// When the minimum of verified replicas was reached.

@@ -323,7 +323,7 @@ struct Copy: Sendable {
         failure?.failure.isPolicyRefusal == true && (failedStage != .exporting || refusals > 2)
     }
     /// Whether it keeps failing in a way that may concern only this key.
-    var isStuck: Bool { failure.map { $0.repetitions >= 4 && $0.failure.mayBeRefusal } ?? false }
+    var isStuck: Bool { failure?.isRepeatedRefusal == true }
     /// Whether the endpoint has been tried at least once by this leader.
     var wasTried: Bool { failure != nil }
     /// Whether a step of it is under way.

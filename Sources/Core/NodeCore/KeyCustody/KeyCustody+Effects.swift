@@ -124,10 +124,11 @@ struct StepFailure: Sendable {
 
     /// Whether a request that a client waits for should not be repeated on this HSM. Wrong keys are counted
     /// separately, because their source may be at fault.
-    var isFinal: Bool {
+    var isFinal: Bool { failure.isFinal || isRepeatedRefusal && !failure.showsWrongKey }
+
+    var isRepeatedRefusal: Bool {
         // Without the cluster, the first error of a generation would have reached the application.
-        let tries: Int = failure.isFromGeneration ? 2 : 4
-        return failure.isFinal || repetitions >= tries && failure.mayBeRefusal && !failure.showsWrongKey
+        repetitions >= (failure.isFromGeneration ? 2 : 4) && failure.mayBeRefusal
     }
 }
 

@@ -129,7 +129,7 @@ extension KeyCustody {
         guard failure.mayBeRefusal, let key = catalog.keys[operation],
             key.generated != nil || KeyVariant.standard.contains(key.variant)
         else { return }
-        guard failure.isFromProof, let use = key.application?.proofUse else {
+        guard failure.refusesProof, let use = key.application?.proofUse else {
             return question(key.variant, on: name)
         }
         take(RefusedCall(use, key: operation), from: name)

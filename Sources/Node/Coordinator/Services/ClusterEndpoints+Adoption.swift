@@ -94,15 +94,37 @@ extension ClusterEndpoints {
         return adopted
     }
 
+    /// Describes an object. An extractable secret key gets the proof that the most HSMs are known to compute, among
+    /// those that its own HSM computes and that are not `refused`.
+    private func describe(
+        _ object: ForeignObject, on name: EndpointName, _ catalog: Catalog, challenge: [UInt8],
+        refused: [UInt64?]
+    ) async -> Result<EndpointReply, EndpointFailure> {
+        let mayChoose: Bool = await onLoop { $0.snapshot.supportsChosenProofs }
+        let first: Result<EndpointReply, EndpointFailure> = await call(
+            name, .hsm(.describeForeign(object, challenge: challenge, mayChooseProof: mayChoose)),
+            within: DiscoveryLimits.call)
+        guard mayChoose, case .success(.hsm(.foreignKey(let key, _, isExtractable: true))) = first else {
+            return first
+        }
+        for choice in catalog.proofChoices(for: key) where !refused.contains(choice.provingAttribute) {
+            if choice == key { break }
+            let other: Result<EndpointReply, EndpointFailure> = await call(
+                name, .hsm(.describeForeign(object, challenge: challenge, chosenProof: choice.chosenProof)),
+                within: DiscoveryLimits.call)
+            guard case .failure(let failure) = other, failure.mayBeRefusal else { return other }
+        }
+        return first
+    }
+
     /// Creates the cluster's copy of an object. Returns the endpoints that have a replica, if it is a key.
+    /// - Parameter refused: The proofs of the earlier attempts that other HSMs have refused.
     private func copy(
         _ object: ForeignObject, on name: EndpointName, _ request: AdoptObject, _ catalog: Catalog,
-        minimum: Int, requestID: RequestID
+        minimum: Int, refused: [UInt64?] = [], requestID: RequestID
     ) async throws(ManagementError) -> [EndpointName]? {
-        let description: HSMRequest = .describeForeign(
-            object, challenge: requestID.challenge,
-            mayChooseProof: await onLoop { $0.snapshot.supportsChosenProofs })
-        let result = await call(name, .hsm(description), within: DiscoveryLimits.call)
+        let result = await describe(
+            object, on: name, catalog, challenge: requestID.challenge, refused: refused)
         switch result {
         case .success(.hsm(.publicObject(let attributes))):
             _ = try await ask(.objects(.create(attributes), requestID: requestID), requestID: requestID)
@@ -143,17 +165,25 @@ extension ClusterEndpoints {
                 let reply = try await ask(.change(.hsm(command)), requestID: requestID)
                 return if case .key(let record) = reply { record.verifiedEndpoints } else { nil }
             } catch {
-                // The records may not have known that the other HSMs refuse such keys. The second request ID is
-                // derived, so that a repeated request finds that attempt too.
-                guard error.code == .generationFailed, order.minimumReplicas > 1,
-                    let second = RequestID(bytes: Array(SHA256.hash(requestID.bytes).prefix(16)))
-                else { throw error }
+                // The records may not have known what the other HSMs refuse. The next request ID is derived, so that
+                // a repeated request finds that attempt too.
+                guard error.code == .generationFailed, order.minimumReplicas > 1 else { throw error }
+                let (next, tried): (RequestID, [UInt64?]) = (
+                    requestID.derived(for: "adoption"), refused + [key.provingAttribute]
+                )
+                if error.detail.contains(EndpointFailure.proofReason),
+                    !refused.contains(key.provingAttribute),
+                    key.proofChoices.contains(where: { !tried.contains($0.provingAttribute) })
+                {
+                    return try await copy(
+                        object, on: name, request, catalog, minimum: minimum, refused: tried, requestID: next)
+                }
                 guard request.allowSingleReplica else {
                     throw ManagementError(
                         error.code, detail: error.detail, whatToDo: "\(error.whatToDo) \(remedy)",
                         requestID: requestID)
                 }
-                return try await copy(object, on: name, request, catalog, minimum: 1, requestID: second)
+                return try await copy(object, on: name, request, catalog, minimum: 1, requestID: next)
             }
         default: throw failure(result, name, requestID)
         }

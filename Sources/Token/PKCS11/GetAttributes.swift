@@ -104,6 +104,9 @@ extension Session {
         try getValues(object) { get in
             storage.withCKAttributes(types: known.map(\.type)) { pointer, count in
                 let result = get(pointer, count)
+                // The call may be a repetition.
+                template.wipe()
+                (template, isOutOfBounds) = (Template(), false)
                 for (index, attribute) in known.enumerated() {
                     guard let answer = pointer?[index],
                         answer.ulValueLen != hsmcluster_unavailable_information

@@ -7,9 +7,10 @@ import Synchronization
 /// The calls into PKCS#11 modules that are in progress in this process.
 package enum ModuleCalls {
     private final class Slot: @unchecked Sendable {
-        // Safe: only the slot's own thread uses `filter`.
+        // Safe: only the slot's own thread uses `filter` and `retry`.
 
         var filter: OperationFilter?
+        var retry: OverloadRetry?
         /// When the call began, plus its allowance, in milliseconds; `.max` between calls.
         let start = Atomic<Int64>(.max)
         let function: Mutex<Function> = Mutex(.initialize)
@@ -25,6 +26,9 @@ package enum ModuleCalls {
     private static let slots = Mutex<[Slot]>([])
     /// When the latest call with an allowance returned.
     private static let allowanceEnd = Atomic<Int64>(0)
+    /// Until when the HSM counts as overloaded.
+    private static let overloadEnd: Atomic<Int64> = Atomic(0)
+    private static let overloadMilliseconds: Int64 = 2_000
     private static let key: pthread_key_t = {
         var key = pthread_key_t()
         pthread_key_create(&key) { pointer in
@@ -66,6 +70,19 @@ package enum ModuleCalls {
         return body()
     }
 
+    /// Has the calls that this thread makes in `body` repeated while the HSM is overloaded.
+    package static func retrying<Value>(with retry: OverloadRetry?, _ body: () -> Value) -> Value {
+        let slot: Slot = ownSlot()
+        slot.retry = retry
+        defer { slot.retry = nil }
+        return body()
+    }
+
+    static var retry: OverloadRetry? { ownSlot().retry }
+
+    /// Whether a call of any thread has just failed with CKR_DEVICE_MEMORY although it needed no room for an object.
+    package static var isOverloaded: Bool { now() < overloadEnd.load(ordering: .relaxed) }
+
     /// The filter of this thread.
     package static var filter: OperationFilter? { ownSlot().filter }
 
@@ -85,6 +102,11 @@ package enum ModuleCalls {
         let result = call()
         slot.filter?.didCall()
         let elapsed = now() - start
+        if result == ReturnValue.deviceMemory.rawValue, !function.createsObject,
+            function != .setAttributeValue
+        {
+            overloadEnd.store(start + elapsed + overloadMilliseconds, ordering: .relaxed)
+        }
         // An HSM whose computations hang may still open sessions and read attributes.
         if result == 0, elapsed >= slowMilliseconds, function.computes || longestMilliseconds <= 2 * elapsed {
             slowCallObserver.withLock { $0?() }
@@ -102,7 +124,7 @@ package enum ModuleCalls {
         return slot
     }
 
-    private static func now() -> Int64 {
+    static func now() -> Int64 {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
         return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000

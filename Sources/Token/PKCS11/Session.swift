@@ -78,7 +78,7 @@ package struct Session: ~Copyable, Sendable {
         _ body: (Entry) -> CK_RV
     ) throws(PKCS11Error) {
         let module = module
-        try state.perform(function) { () throws(PKCS11Error) in
+        try perform(function) { () throws(PKCS11Error) in
             try module.call(function, entry, isListing: isListing, allowance: allowance, body)
         }
     }
@@ -89,9 +89,16 @@ package struct Session: ~Copyable, Sendable {
         _ body: (Entry, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<CK_ULONG>) -> CK_RV
     ) throws(PKCS11Error) -> [UInt8] {
         let module = module
-        return try state.perform(function) { () throws(PKCS11Error) in
+        return try perform(function) { () throws(PKCS11Error) in
             try module.output(function, entry, offering: bound, limit: limit, mayFill: mayFill, body)
         }
+    }
+
+    private func perform<Value>(_ function: Function, _ call: () throws(PKCS11Error) -> Value)
+        throws(PKCS11Error) -> Value
+    {
+        guard function.isRepeatable else { return try state.perform(function, call) }
+        return try OverloadRetry.run { () throws(PKCS11Error) in try state.perform(function, call) }
     }
 }
 

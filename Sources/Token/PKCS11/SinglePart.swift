@@ -15,10 +15,12 @@ extension Session {
         defer { withExtendedLifetime(memory) {} }
         return try using([key] + mechanism.objects, discard: discard) { () throws(PKCS11Error) in
             func run() throws(PKCS11Error) -> Value {
-                try call(function, entry) { entry in
-                    mechanism.withCKMechanism(in: memory) { entry(handle, $0, key.rawValue) }
+                try OverloadRetry.run { () throws(PKCS11Error) in
+                    try call(function, entry) { entry in
+                        mechanism.withCKMechanism(in: memory) { entry(handle, $0, key.rawValue) }
+                    }
+                    return try body(memory)
                 }
-                return try body(memory)
             }
             let wasQuerying: Bool = module.needsLengthQuery.load(ordering: .relaxed)
             do throws(PKCS11Error) {

@@ -1,4 +1,5 @@
 import ClusterModel
+import PKCS11
 import RingLink
 import TokenHostLink
 import TokenOperations
@@ -162,7 +163,7 @@ final class SessionPool: Sendable {
             guard case .job(let job)? = assignment else { return worker.closeSession() }
             let begin = RingClock.now()
             let result = crashSlot.serve(check: job.check.map { crashes.begin($0, at: begin) }) {
-                worker.run(job)
+                ModuleCalls.retrying(with: job.overloadRetry) { worker.run(job) }
             }
             let failure: EndpointFailure? = if case .failure(let failure) = result { failure } else { nil }
             dataPath.count(job.request, nanoseconds: RingClock.now() - begin, failure: failure)
@@ -266,9 +267,32 @@ private final class SessionWorker {
 }
 
 extension EndpointJob {
+    /// Nil for calls that another HSM can serve, and for the token host's own checks, which treat load themselves.
+    fileprivate var overloadRetry: OverloadRetry? {
+        guard completion == nil, request.needsThisHSM else { return nil }
+        return OverloadRetry(withinMilliseconds: deadline.milliseconds(since: .now) * 3 / 4) {
+            ModuleFailures.current.isBusy(UInt64($0.rawValue))
+        }
+    }
+
     fileprivate var isKeyTrial: Bool {
         switch request {
         case .hsm(.tryKey), .asOwner(_, .hsm(.tryKey)): true
+        default: false
+        }
+    }
+}
+
+extension EndpointRequest {
+    /// Whether it is a step in the creation of a replica, or a trial.
+    fileprivate var needsThisHSM: Bool {
+        switch self {
+        case .generate, .importKey, .exportKey, .verify, .adoptKey, .examine, .packageObject, .combine,
+            .importWrapped, .transportKey, .hsm(.adoptObject), .hsm(.describeForeign),
+            .hsm(.packageRandomKey),
+            .hsm(.repairReplica), .hsm(.qualify), .hsm(.tryKey):
+            true
+        case .asOwner(_, let request): request.needsThisHSM
         default: false
         }
     }

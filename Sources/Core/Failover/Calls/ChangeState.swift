@@ -14,7 +14,8 @@ struct ChangeState {
         case .inProgress, .failed(.lost, _), .failed(.crashed, _), .failed(AttemptOutcome(.staleSession), _):
             mayHaveEffect = true
             unresolved.insert(route)
-        case .unsuitable(_, let error, _) where CKR.deniesExport(error.reply?.returnValue ?? CKR.OK):
+        case .unsuitable(_, let error, _)
+        where error.reply?.returnValue ?? CKR.DEVICE_ERROR != CKR.DEVICE_ERROR:
             unresolved.remove(route)
         case .failed(.failure(let failure), _) where failure.failureClass == .badRequest:
             // A node that is busy speaks only for itself. Any other rejection is the cluster's.

@@ -1,0 +1,38 @@
+"""Token keys are created on HSMs that reject some calls because of their load, or that fail one function."""
+
+import pytest
+
+from e2e.support.cryptoki import Mechanism, Words
+from e2e.support.session import AES, software_encrypt
+from e2e.vendors.cms import BLOCK, STORED, connect
+from e2e.vendors.test_policies import THREE, TWO, hsms
+
+pytestmark = pytest.mark.short
+
+
+@hsms(TWO)
+def test_overloaded_hsm_is_not_called_full(cluster):
+    cms = connect(cluster)
+    original = cms.import_key("original", BLOCK, TOKEN=False, ENCRYPT=True, EXTRACTABLE=True)
+    for name in TWO:
+        cluster.order(name, "operations busy every=2")
+    keys = [cms.import_key("imported", BLOCK, ENCRYPT=True), cms("C_CopyObject", original, {"TOKEN": True}, Words())]
+    cms.generate("generated", ENCRYPT=True)
+    cluster.cli("endpoints", "qualify", "hsm-a", "--key-type=aes256")
+    for name in TWO:
+        cluster.order(name)
+    assert [cms.encrypt(key) for key in keys] == [software_encrypt(BLOCK, BLOCK)] * 2
+    assert "is full" not in cluster.read("node-1/log")
+
+
+@hsms(THREE)
+def test_derived_token_key_leaves_an_hsm_that_fails_to_wrap(cluster):
+    cms = connect(cluster)
+    base = cms.import_key("base", BLOCK, DERIVE=True)
+    how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | STORED | {"VALUE_LEN": 16, "ENCRYPT": True}
+    expected = software_encrypt(software_encrypt(BLOCK, BLOCK), BLOCK)
+    for name in THREE:
+        cluster.order(name, "C_WrapKey 0x6")
+        for _ in range(3):
+            assert cms.encrypt(cms("C_DeriveKey", how, base, template, Words())) == expected
+        cluster.order(name)

@@ -38,3 +38,17 @@ extension ApplicationKey {
         return uses.map(proved)
     }
 }
+
+extension MechanismUse {
+    /// The computations that can prove a key of this cipher, by the CKA_ number of the use that each needs.
+    package static func proofs(of cipher: KeyAlgorithm) -> [UInt64: MechanismUse] {
+        let (ecb, cmac, derivation): (UInt64, UInt64, UInt64) =
+            cipher.isTripleDES
+            ? (CKM.DES3_ECB, CKM.DES3_CMAC, CKM.DES3_ECB_ENCRYPT_DATA)
+            : (CKM.AES_ECB, CKM.AES_CMAC, CKM.AES_ECB_ENCRYPT_DATA)
+        return [
+            CKA.ENCRYPT: MechanismUse(ecb, CKF.ENCRYPT), CKA.DECRYPT: MechanismUse(ecb, CKF.DECRYPT),
+            CKA.SIGN: MechanismUse(cmac, CKF.SIGN), CKA.DERIVE: MechanismUse(derivation, CKF.DERIVE),
+        ]
+    }
+}

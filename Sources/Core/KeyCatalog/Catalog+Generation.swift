@@ -149,7 +149,25 @@ extension Catalog {
         guard key.importedCheckValue == nil,
             let choice = key.application?.proofChoices.first(where: { $0.provingAttribute == use })
         else { throw .outOfBounds("the key cannot be verified with this use") }
-        (key.application, key.generated, key.replicas) = (choice, nil, [:])
+        key.application = choice
+        return restart(key, &changes)
+    }
+
+    mutating func useSingleReplica(for operation: OperationID, _ changes: inout [RowChange])
+        throws(CatalogRefusal) -> CatalogOutcome
+    {
+        var key = try pendingKey(operation)
+        guard mayFallBackToSingleReplica(key) else { throw .outOfBounds("the key needs several replicas") }
+        key.application?.isSingleReplica = true
+        (key.minimumReplicas, key.repairSources) = (1, 0)
+        return restart(key, &changes)
+    }
+
+    /// Makes orphans of everything that has been generated for the key.
+    private mutating func restart(_ key: ManagedKey, _ changes: inout [RowChange]) -> CatalogOutcome {
+        var key: ManagedKey = key
+        (key.generated, key.replicas) = (nil, [:])
+        key.application?.publicAttributes = []
         for position in key.attempts.indices { key.attempts[position].isDiscarded = true }
         store(key, &changes)
         return .key(key)

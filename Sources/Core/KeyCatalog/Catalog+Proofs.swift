@@ -6,14 +6,10 @@ extension ApplicationKey {
     /// The computation that proves a block cipher key; nil if the token host has a choice.
     package var proofUse: MechanismUse? {
         guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof else { return nil }
-        let (ecb, cmac): (UInt64, UInt64) =
-            cipher.isTripleDES ? (CKM.DES3_ECB, CKM.DES3_CMAC) : (CKM.AES_ECB, CKM.AES_CMAC)
-        return switch provingAttribute {
-        case CKA.ENCRYPT: MechanismUse(ecb, CKF.ENCRYPT)
-        case CKA.DECRYPT: MechanismUse(ecb, CKF.DECRYPT)
-        case CKA.SIGN: MechanismUse(cmac, CKF.SIGN)
-        default: nil
-        }
+        // A derivation is replaced with an encryption if necessary.
+        let hasChoice: Bool =
+            provingAttribute == CKA.DERIVE && (template.flag(CKA.ENCRYPT) || masterAlgorithm != nil)
+        return hasChoice ? nil : provingAttribute.flatMap { MechanismUse.proofs(of: cipher)[$0] }
     }
 }
 

@@ -24,6 +24,8 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case recordKeyWrapPadding(PaddingEvidence)
     /// Starts the generation of a pending key again, with replicas that are verified with this use.
     case changeProof(OperationID, use: UInt64)
+    /// The same on a single HSM, because the records now show that the key needs that and its partition allows it.
+    case useSingleReplica(OperationID)
 
     var description: CommandDescription {
         switch self {
@@ -79,7 +81,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
             }
         case .recordAlternativeProofs: .internalStep(version: AlternativeProof.version)
         case .recordKeyWrapPadding: .internalStep(version: PaddingEvidence.version)
-        case .changeProof: .internalStep(version: ApplicationKey.proofVersion)
+        case .changeProof, .useSingleReplica: .internalStep(version: ApplicationKey.proofVersion)
         }
     }
 
@@ -180,6 +182,7 @@ extension Catalog {
             counters.keyWrapPadding = counters.keyWrapPadding ?? padding
             storeCounters(&changes)
         case .changeProof(let operation, let use): return try changeProof(of: operation, to: use, &changes)
+        case .useSingleReplica(let operation): return try useSingleReplica(for: operation, &changes)
         case .restoreUses(let operation, let uses):
             guard var key = keys[operation], let master = key.master, key.adopted != nil, key.state == .usable
             else {

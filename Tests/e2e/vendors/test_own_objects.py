@@ -5,11 +5,12 @@ from functools import partial
 import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import outcome, software_encrypt
-from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
-from e2e.vendors.test_capabilities import P384
-from e2e.vendors.test_policies import TWO, hsms
+from e2e.vendors.cms import BLOCK, STORED, Application, attempt, connect, direct
+from e2e.vendors.test_capabilities import P384, causes
+from e2e.vendors.test_policies import THREE, TWO, hsms
 
 pytestmark = pytest.mark.short
 
@@ -237,3 +238,35 @@ def test_unwrapped_value_of_the_wrong_length_is_invalid(cluster):
     unwrap = partial(cms, "C_UnwrapKey", Mechanism("AES_KEY_WRAP"), cms.import_key("wrapping", BLOCK, UNWRAP=True))
     results = [outcome(unwrap, aes_key_wrap(BLOCK, DES_KEY[:size]), TRIPLE_DES, Words()) for size in (16, 24)]
     assert results == ["ATTRIBUTE_VALUE_INVALID", "OK"]
+
+
+@hsms({"hsm-a": "no-des-encrypt", "hsm-b": "no-des-encrypt no-cmac"})
+def test_imported_key_is_verified_with_a_use_that_it_lacks(cluster):
+    cms, flags = connect(cluster), only("SIGN", "UNWRAP")
+    key = cms.create("imported", **TRIPLE_DES | flags, VALUE=DES_KEY)
+    assert cms.flags(key, *flags) == list(flags.values())
+    assert outcome(cms.use, "Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == "KEY_FUNCTION_NOT_PERMITTED"
+
+
+@hsms(THREE | {"hsm-c": "derive-unlisted no-des-encrypt"})
+def test_hsm_that_cannot_derive_is_not_said_to_lack_a_key_that_only_derives(cluster):
+    connect(cluster)("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES | only("DERIVE"), Words())
+    wait_for("the condition", lambda: "verified with CKM_DES3_ECB_ENCRYPT_DATA" in causes(cluster, "keys-unsupported"))
+    assert not cluster.endpoint_status("hsm-c").get("missingKeys")
+
+
+@pytest.mark.parametrize(
+    "generate",
+    [
+        pytest.param(generate_on_p384, marks=hsms(TWO | {"hsm-b": "no-p384"}), id="curve"),
+        pytest.param(
+            lambda cms: cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES | only("DERIVE"), Words()),
+            marks=hsms(TWO | {"hsm-b": "derive-unlisted no-des-encrypt"}),
+            id="proof",
+        ),
+    ],
+)
+def test_first_key_that_cannot_be_replicated_gets_a_single_replica(cluster, generate):
+    slot = cluster.add_partition("solo", "--single-replica")
+    generate(Application(connect(cluster).module, slot, "solo"))
+    assert "in partition solo is usable, with verified replicas on hsm-a label" in cluster.read("node-1/log")

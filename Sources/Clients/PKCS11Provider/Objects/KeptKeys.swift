@@ -263,6 +263,10 @@ extension ApplicationKey {
         if kind?.isBlockCipher == true {
             helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
         }
+        // The node may choose any proof. Some HSMs refuse a key that wraps and decrypts, so that is never a spare one.
+        if !template.flag(CKA.WRAP), proofChoices.contains(where: { $0.provingAttribute == CKA.DECRYPT }) {
+            helping.append(CKA.DECRYPT)
+        }
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
         let asked = (proofChoices.first ?? self).forReplicas.template.filter {
             uses.contains($0.type) && !helping.contains($0.type)

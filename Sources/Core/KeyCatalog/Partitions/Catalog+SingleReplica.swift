@@ -9,6 +9,12 @@ extension Catalog {
             && !canReplicate(key, minimum: minimum)
     }
 
+    /// Whether a pending key may be generated on one HSM if that turns out to be necessary.
+    package func mayFallBackToSingleReplica(_ key: ManagedKey) -> Bool {
+        key.application != nil && key.owner != nil && key.importedCheckValue == nil && !key.isSingleReplica
+            && partitions[key.partition]?.allowsSingleReplica == true
+    }
+
     /// False if the capabilities of the HSMs keep a generated key from having `minimum` replicas.
     package func canReplicate(_ key: ApplicationKey, minimum: Int) -> Bool {
         guard let variant = KeyVariant(key) else { return true }

@@ -42,6 +42,7 @@ extension KeyCustody {
                 if changeProof(of: key, work) { return true }
                 parts.insert(EndpointFailure.proofReason, at: 0)
             }
+            if fallsBackToSingleReplica(key) { return true }
             if failures.isEmpty,
                 let obstacle = catalog.policyObstacle(
                     to: key.shape, minimum: key.minimumReplicas, among: catalog.presentEndpoints)
@@ -52,24 +53,6 @@ extension KeyCustody {
             parts.insert(isFull ? EndpointFailure.fullReason : EndpointFailure.refusedReason(failures), at: 0)
         }
         proposeStep(key.operation, .failKey(key.operation, reason: parts.joined(separator: "; ")))
-        return true
-    }
-
-    private func isProofRuledOut(_ key: ManagedKey) -> Bool {
-        catalog.presentEndpoints.contains { catalog.proofObstacle(to: key.shape, on: $0) != nil }
-    }
-
-    /// Generates the key again with a proof that has not been tried. False if there is none.
-    private mutating func changeProof(of key: ManagedKey, _ work: KeyWork) -> Bool {
-        guard supportsChosenProofs, key.importedCheckValue == nil, let application = key.application else {
-            return false
-        }
-        let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
-        let uses: [UInt64] = catalog.proofChoices(for: application).compactMap(\.provingAttribute)
-        guard let use = uses.first(where: { !refused.contains($0) }) else { return false }
-        works[key.operation]?.refusedProofs = refused
-        works[key.operation]?.failures = [:]
-        discard(key, by: .hsm(.changeProof(key.operation, use: use)))
         return true
     }
 
@@ -165,7 +148,7 @@ extension KeyCustody {
     }
 
     /// Starts the key again. Idle copies forget their failures; the others end with their responses.
-    private mutating func discard(_ key: ManagedKey, by command: CatalogCommand) {
+    mutating func discard(_ key: ManagedKey, by command: CatalogCommand) {
         copies = copies.filter { $0.key.operation != key.operation || $0.value.isUnderWay }
         proposeStep(key.operation, command)
     }

@@ -225,11 +225,15 @@ extension KeyCustody {
         queueTrial(of: variant, .replication, on: name, concernsOnlyUses: false)
     }
 
-    mutating func take(_ refusal: RefusedCall, from name: EndpointName) {
+    /// - Parameter isProof: The call was to verify a replica.
+    mutating func take(_ refusal: RefusedCall, from name: EndpointName, isProof: Bool = false) {
         // With one HSM there is no route to choose.
         guard catalog.presentEndpoints.count > 1 else { return }
-        // Trials cover only the listed mechanisms.
-        guard catalog.endpoints[name]?.mechanisms?.contains(where: { $0.type == refusal.mechanism }) != false
+        // Apart from proofs, trials cover only the listed mechanisms.
+        guard
+            isProof
+                || catalog.endpoints[name]?.mechanisms?.contains(where: { $0.type == refusal.mechanism })
+                    != false
         else { return }
         // Routing compares the results of HSMs with the same firmware, so all of them need the trial.
         let others: [EndpointName] = known.allEndpointNames.filter {

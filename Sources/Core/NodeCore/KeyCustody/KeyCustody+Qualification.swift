@@ -132,7 +132,7 @@ extension KeyCustody {
         guard failure.refusesProof, let use = key.application?.proofUse else {
             return question(key.variant, on: name)
         }
-        take(RefusedCall(use, key: operation), from: name)
+        take(RefusedCall(use, key: operation), from: name, isProof: true)
     }
 
     /// Why the policies of the usable HSMs rule a new key out.

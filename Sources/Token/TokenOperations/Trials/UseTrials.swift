@@ -47,8 +47,11 @@ final class UseTrials {
         rows = MechanismTable.rows.filter {
             $0.keys.allows(trial.kind.keyType) && listed.contains(MechanismType(UInt($0.type)))
         }
+        // Placement depends on the proofs, which some HSMs compute without listing their mechanisms.
+        let proofs: [MechanismUse] = first.cipher.map { Array(MechanismUse.proofs(of: $0).values) } ?? []
         samples = (Self.usualSamples + (trial.request.uses ?? [])).filter {
-            $0.suits(secretKey: trial.request.variant) && listed.contains(MechanismType(UInt($0.mechanism)))
+            $0.suits(secretKey: trial.request.variant)
+                && (listed.contains(MechanismType(UInt($0.mechanism))) || proofs.contains($0))
         }
     }
 

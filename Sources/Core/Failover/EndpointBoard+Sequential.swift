@@ -17,20 +17,21 @@ extension EndpointBoard {
         case .retry(let lost): route = route ?? lost
         case .nothing, .fail: break
         }
-        guard let route else { return awaitConnection(&call, at: now) }
+        guard let route else { return awaitRoute(&call, at: now) }
         let attempt: Attempt = Attempt(endpoint: route, sentAt: now, position: 0, isHedge: false)
         call.add(attempt)
         return pending == .reopen(route)
             ? .reopenAndSend(attempt, wakeAt: call.deadline) : .send(attempt, wakeAt: call.deadline)
     }
 
-    /// A change outlasts the loss of all connections for as long as any other call does.
-    private func awaitConnection(_ call: inout RoutedCall, at now: Instant) -> CallStep {
-        let since: Instant = call.disconnectedSince ?? now
-        guard call.retry == .underRequestID, !call.failed.isEmpty,
-            call.failed.subtracting(call.unanswered).isEmpty, now - since < settings.deadline
+    /// A change outlasts a busy HSM, or the loss of all connections, for as long as any other call does.
+    private func awaitRoute(_ call: inout RoutedCall, at now: Instant) -> CallStep {
+        let since: Instant = call.stalledSince ?? now
+        let isDisconnected: Bool = !call.failed.isEmpty && call.failed.subtracting(call.unanswered).isEmpty
+        guard call.retry == .underRequestID, isDisconnected || !call.failed.intersection(call.busy).isEmpty,
+            now - since < settings.deadline
         else { return .fail(.allFailed(last: Classification(returnValue: nil, failureClass: .gone))) }
-        call.disconnectedSince = since
+        call.stalledSince = since
         return pauseBeforeRound(&call, at: now)
     }
 
@@ -39,6 +40,11 @@ extension EndpointBoard {
             call.unanswered.insert(route)
         } else {
             call.unanswered.remove(route)
+        }
+        if case .failure(let failure) = outcome, failure.failureClass == .capacity {
+            call.busy.insert(route)
+        } else {
+            call.busy.remove(route)
         }
         let mayRepeat: Bool = !call.failed.contains(route)
         call.failed.insert(route)

@@ -151,8 +151,10 @@ package struct RoutedCall: Sendable {
     var timedOut = EndpointSet()
     /// The routes on which the latest request of a sequential call was lost or not delivered.
     var unanswered: EndpointSet = EndpointSet()
-    /// When that was first true of all routes.
-    var disconnectedSince: Instant?
+    /// The routes that had no capacity for it.
+    var busy: EndpointSet = EndpointSet()
+    /// When such a call first had no route left to try.
+    var stalledSince: Instant?
     /// Whether routes that outlast this patience count as silent.
     var marksSilence = true
     var hedgeAt: Int64 = 0

@@ -290,7 +290,7 @@ extension EndpointRequest {
         case .generate, .importKey, .exportKey, .verify, .adoptKey, .examine, .packageObject, .combine,
             .importWrapped, .transportKey, .hsm(.adoptObject), .hsm(.describeForeign),
             .hsm(.packageRandomKey),
-            .hsm(.repairReplica), .hsm(.qualify), .hsm(.tryKey):
+            .hsm(.repairReplica), .hsm(.qualify), .hsm(.tryKey), .hsm(.sealing):
             true
         case .asOwner(_, let request): request.needsThisHSM
         default: false

@@ -1,5 +1,7 @@
 """Token keys are created on HSMs that reject some calls because of their load, or that fail one function."""
 
+from itertools import product
+
 import pytest
 
 from e2e.support.cryptoki import Mechanism, Words
@@ -18,7 +20,7 @@ def test_overloaded_hsm_is_not_called_full(cluster):
         cluster.order(name, "operations busy every=2")
     keys = [cms.import_key("imported", BLOCK, ENCRYPT=True), cms("C_CopyObject", original, {"TOKEN": True}, Words())]
     cms.generate("generated", ENCRYPT=True)
-    cluster.cli("endpoints", "qualify", "hsm-a", "--key-type=aes256")
+    assert "did not finish" not in cluster.cli("endpoints", "qualify", "hsm-a", "--key-type=aes256").text
     for name in TWO:
         cluster.order(name)
     assert [cms.encrypt(key) for key in keys] == [software_encrypt(BLOCK, BLOCK)] * 2
@@ -31,8 +33,8 @@ def test_derived_token_key_leaves_an_hsm_that_fails_to_wrap(cluster):
     base = cms.import_key("base", BLOCK, DERIVE=True)
     how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | STORED | {"VALUE_LEN": 16, "ENCRYPT": True}
     expected = software_encrypt(software_encrypt(BLOCK, BLOCK), BLOCK)
-    for name in THREE:
-        cluster.order(name, "C_WrapKey 0x6")
+    for name, error in product(THREE, ["0x5", "0x6"]):
+        cluster.order(name, f"C_WrapKey {error}")
         for _ in range(3):
             assert cms.encrypt(cms("C_DeriveKey", how, base, template, Words())) == expected
         cluster.order(name)

@@ -196,7 +196,8 @@ struct ReplyClassifier {
         case (.change(hasValue: true), CKR.OBJECT_HANDLE_INVALID):
             return .failed(AttemptOutcome(.staleSession, value), error)
         // Another HSM may export the value, and another node may have a leader.
-        case (.change(hasValue: true), _) where CKR.deniesExport(value) || failure.failureClass == .ambiguous,
+        case (.change(hasValue: true), _)
+        where CKR.deniesExport(value) || [.ambiguous, .gone].contains(failure.failureClass),
             (.change, CKR.DEVICE_ERROR):
             return .unsuitable(.unsuitable, error, .normal)
         case (.change, _): return .failed(AttemptOutcome(.badRequest, value), error)

@@ -131,6 +131,17 @@ struct CallEngineTests {
         #expect(asked.count < 500)
     }
 
+    @Test(arguments: [12, .max]) func changeOutlastsBusyHSMs(failures: Int) throws {
+        var count = 0
+        let (outcome, asked) = try run(.underRequestID) { route in
+            count += 1
+            return count > failures
+                ? Self.success : Self.error(route == 0 ? CKR.DEVICE_ERROR : CKR.DEVICE_MEMORY)
+        }
+        #expect(((try? outcome.get()) != nil) == (failures == 12))
+        #expect(asked.count < 500)
+    }
+
     @Test(
         arguments: [
             CKR.MECHANISM_PARAM_INVALID, CKR.ARGUMENTS_BAD, CKR.KEY_SIZE_RANGE, CKR.CURVE_NOT_SUPPORTED,

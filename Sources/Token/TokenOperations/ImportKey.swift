@@ -138,7 +138,7 @@ extension TokenOperator {
         guard wrapped.way != .direct else {
             return try unwrapForToken(wrapped.encryptedKey, "key", using: .rsaOAEP(hash: hash), forms)
         }
-        guard let mechanism = try mechanism(for: wrapped.way) else {
+        guard let mechanism = try unwrappingMechanism(for: wrapped.way) else {
             throw EndpointFailure(
                 .mechanismMissing, detail: "import: the token does not unwrap \(wrapped.way.rawValue)")
         }

@@ -28,6 +28,14 @@ extension TokenOperator {
         return mechanism
     }
 
+    /// The trial in `mechanism(for:)` also wraps, and a token that fails at that may still receive keys.
+    func unwrappingMechanism(for wrap: KeyWrap) throws -> Mechanism? {
+        if let mechanism = try mechanism(for: wrap) { return mechanism }
+        let listed: [MechanismType] = try token.mechanisms()
+        return try wrap.numbers.filter { $0 != .rsaAESKeyWrap && listed.contains($0) }.map(wrap.mechanism)
+            .first { mechanism in try succeeds { try unwraps(wrap, using: mechanism) } }
+    }
+
     /// The first of these ways that both this token and the destination have.
     func commonWrap(
         _ ways: [KeyWrap], with destination: TransportPublicKey

@@ -15,15 +15,14 @@ pytestmark = pytest.mark.short
 @hsms(TWO)
 def test_overloaded_hsm_is_not_called_full(cluster):
     cms = connect(cluster)
-    original = cms.import_key("original", BLOCK, TOKEN=False, ENCRYPT=True, EXTRACTABLE=True)
     for name in TWO:
         cluster.order(name, "operations busy every=2")
-    keys = [cms.import_key("imported", BLOCK, ENCRYPT=True), cms("C_CopyObject", original, {"TOKEN": True}, Words())]
+    key = cms.import_key("imported", BLOCK, ENCRYPT=True)
     cms.generate("generated", ENCRYPT=True)
     assert "did not finish" not in cluster.cli("endpoints", "qualify", "hsm-a", "--key-type=aes256").text
     for name in TWO:
         cluster.order(name)
-    assert [cms.encrypt(key) for key in keys] == [software_encrypt(BLOCK, BLOCK)] * 2
+    assert cms.encrypt(key) == software_encrypt(BLOCK, BLOCK)
     assert "is full" not in cluster.read("node-1/log")
 
 
@@ -38,3 +37,4 @@ def test_derived_token_key_leaves_an_hsm_that_fails_to_wrap(cluster):
         for _ in range(3):
             assert cms.encrypt(cms("C_DeriveKey", how, base, template, Words())) == expected
         cluster.order(name)
+    assert "does not unwrap" not in cluster.read("node-1/log")

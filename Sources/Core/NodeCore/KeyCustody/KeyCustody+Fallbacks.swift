@@ -1,5 +1,5 @@
-// The records may not know that an HSM refuses a kind of key until the first such key is generated. Before it gives that
-// key up, the leader tries what it would have chosen with that knowledge.
+// The records may not know that an HSM refuses a kind of key until the first such key is generated. Before it gives
+// that key up, the leader tries what it would have chosen with that knowledge.
 
 import ClusterModel
 import KeyCatalog

@@ -3,11 +3,13 @@
 import json
 import os
 import subprocess
+from signal import SIGTERM
 
 import pytest
 
+from e2e.support import cache
 from e2e.support.cluster import MODULES, NSS_VARIABLES, STACKS
-from e2e.support.commands import PATIENCE_SECONDS
+from e2e.support.commands import PATIENCE_SECONDS, wait_for
 from e2e.support.cryptoki import SOFTHSM
 from e2e.support.session import PASSWORD
 
@@ -96,6 +98,23 @@ def test_an_interrupted_comparison_removes_its_keys(cluster):
         process.stderr.close()
         process.terminate()
         assert process.wait(PATIENCE_SECONDS) == 1
+
+
+def test_a_measurement_ends_only_after_its_login(cluster):
+    control, calls = cluster.folder / "login.control", cluster.folder / "login.calls"
+    control.write_text("C_Login freeze\n")
+    variables = {"FAULTY_MODULE_TARGET": SOFTHSM, "FAULTY_MODULE_CONTROL": control, "FAULTY_MODULE_LOG": calls}
+    command = [cluster.bin / "hsmcluster-bench", "drive", "--module", cache.fault_module(), "--operation", "derive"]
+    command += ["--token", "pkcs11:token=%3Cb%3Ea%7C%2Ab%2A", "--pin-file", "hsm.pin"]
+    with subprocess.Popen(command, cwd=cluster.folder, env=os.environ | cluster.environment | variables) as process:
+        try:
+            wait_for("the login", lambda: calls.exists() and "C_Login" in calls.read_text())
+            process.terminate()
+            with pytest.raises(subprocess.TimeoutExpired):
+                process.wait(0.3)
+        finally:
+            control.write_text("")
+        assert process.wait(PATIENCE_SECONDS) == -SIGTERM
 
 
 def test_custom_loads_find_the_partition(cluster):

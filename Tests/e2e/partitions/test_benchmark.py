@@ -14,6 +14,7 @@ from e2e.support.cryptoki import SOFTHSM
 from e2e.support.session import PASSWORD
 
 LABEL = "<b>a|*b*"
+TOKEN_URI = "pkcs11:token=%3Cb%3Ea%7C%2Ab%2A"
 HSM_PIN = "12345678"
 
 
@@ -38,7 +39,7 @@ def no_keys_remain(cluster):
     assert {path.name for path in (cluster.folder / "reference").rglob("*.object")} == {"token.object"}
 
 
-def compare(cluster, *options, pin="nginx.pin", token="pkcs11:token=%3Cb%3Ea%7C%2Ab%2A"):
+def compare(cluster, *options, pin="nginx.pin", token=TOKEN_URI):
     return (
         *(cluster.bin / "hsmcluster-bench", "compare", "--module", SOFTHSM, "--pin-file", "hsm.pin"),
         *(("--token", token) if token else ()),
@@ -105,7 +106,7 @@ def test_a_measurement_ends_only_after_its_login(cluster):
     control.write_text("C_Login freeze\n")
     variables = {"FAULTY_MODULE_TARGET": SOFTHSM, "FAULTY_MODULE_CONTROL": control, "FAULTY_MODULE_LOG": calls}
     command = [cluster.bin / "hsmcluster-bench", "drive", "--module", cache.fault_module(), "--operation", "derive"]
-    command += ["--token", "pkcs11:token=%3Cb%3Ea%7C%2Ab%2A", "--pin-file", "hsm.pin"]
+    command += ["--token", TOKEN_URI, "--pin-file", "hsm.pin"]
     with subprocess.Popen(command, cwd=cluster.folder, env=os.environ | cluster.environment | variables) as process:
         try:
             wait_for("the login", lambda: calls.exists() and "C_Login" in calls.read_text())

@@ -29,6 +29,10 @@ def replicas(outcomes):
     return {one["object"]["type"]: one["object"].get("replicas") for one in outcomes}
 
 
+def generate_triple_des(token, template):
+    return token("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words())
+
+
 def generate_on_p384(token):
     public = {"LABEL": b"pair", "TOKEN": True, "VERIFY": True, "EC_PARAMS": P384}
     private = STORED | {"LABEL": b"pair", "SIGN": True, "EXTRACTABLE": True}
@@ -94,7 +98,7 @@ def test_triple_des_keys_are_replicated_between_hsms_that_only_decrypt(cluster):
     assert outcome(checked, CHECK_VALUE=bytes(3)) == "ATTRIBUTE_VALUE_INVALID"
     assert outcome(checked, CHECK_VALUE=bytes.fromhex("4eba73")) == "OK"
     assert outcome(cms.create, "short", **TRIPLE_DES, VALUE=DES_KEY[:3]) == "ATTRIBUTE_VALUE_INVALID"
-    generated = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES, Words())
+    generated = generate_triple_des(cms, TRIPLE_DES)
     results = []
     for name in TWO:
         cluster.json("endpoints", "drain", name, "--yes")
@@ -140,7 +144,7 @@ def test_triple_des_key_with_only_a_legacy_use_is_replicated(cluster, use):
     for key in (
         cms.key("adopted"),
         cms.create("imported", **template, VALUE=DES_KEY),
-        cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words()),
+        generate_triple_des(cms, template),
         cms("C_CopyObject", original, {"TOKEN": True}, Words()),
     ):
         assert cms.flags(key, *uses) == list(uses.values())
@@ -205,7 +209,7 @@ def test_key_is_verified_with_a_use_that_the_hsms_allow(cluster, key_type, flags
 def test_first_key_gets_a_proof_that_both_hsms_compute(cluster, way):
     cms, template = connect(cluster), TRIPLE_DES | only("ENCRYPT", "SIGN", "VERIFY") | {"LABEL": b"first"}
     if way == "generate":
-        cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words())
+        generate_triple_des(cms, template)
     elif way == "import":
         # The token host that receives the value proves it first. Only hsm-a passes that, and hsm-b then fails.
         cluster.order("hsm-b", "C_CreateObject 0x30 once")
@@ -228,7 +232,7 @@ def test_first_key_gets_a_proof_that_both_hsms_compute(cluster, way):
 @hsms(dict.fromkeys(TWO, "no-des-encrypt"))
 def test_key_that_no_hsm_can_use_is_refused_with_the_cause(cluster):
     cms, template = connect(cluster), TRIPLE_DES | only("ENCRYPT")
-    assert outcome(cms, "C_GenerateKey", Mechanism("DES3_KEY_GEN"), template, Words()) == "ACTION_PROHIBITED"
+    assert outcome(generate_triple_des, cms, template) == "ACTION_PROHIBITED"
     assert "refuses the computation that verifies its replicas" in cluster.read("node-1/log")
 
 
@@ -250,7 +254,7 @@ def test_imported_key_is_verified_with_a_use_that_it_lacks(cluster):
 
 @hsms(THREE | {"hsm-c": "derive-unlisted no-des-encrypt"})
 def test_hsm_that_cannot_derive_is_not_said_to_lack_a_key_that_only_derives(cluster):
-    connect(cluster)("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES | only("DERIVE"), Words())
+    generate_triple_des(connect(cluster), TRIPLE_DES | only("DERIVE"))
     wait_for("the condition", lambda: "verified with CKM_DES3_ECB_ENCRYPT_DATA" in causes(cluster, "keys-unsupported"))
     assert not cluster.endpoint_status("hsm-c").get("missingKeys")
 
@@ -260,7 +264,7 @@ def test_hsm_that_cannot_derive_is_not_said_to_lack_a_key_that_only_derives(clus
     [
         pytest.param(generate_on_p384, marks=hsms(TWO | {"hsm-b": "no-p384"}), id="curve"),
         pytest.param(
-            lambda cms: cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), TRIPLE_DES | only("DERIVE"), Words()),
+            lambda cms: generate_triple_des(cms, TRIPLE_DES | only("DERIVE")),
             marks=hsms(TWO | {"hsm-b": "derive-unlisted no-des-encrypt"}),
             id="proof",
         ),

@@ -97,7 +97,7 @@ struct DriveCommand: AsyncParsableCommand {
         do {
             // One attempt, in case the PIN is wrong.
             let token = try options.openToken()
-            try Interruption.deferring { _ = try options.logIn(token) }
+            _ = try options.logIn(token)
             // Otherwise each process would search for the partition again.
             if try token.info().isPartition { arguments += ["--token", "pkcs11:slot-id=\(token.slotID)"] }
         }
@@ -140,9 +140,7 @@ struct DriveCommand: AsyncParsableCommand {
     private func measure() throws -> LatencyRecord {
         let token = try options.openToken(verifiesHandles: verifyHandles)
         let isCluster = try token.info().isPartition
-        var held: [Held] = []
-        // SoftHSM rewrites its token's file at each login, and a process that ends meanwhile destroys the token.
-        try Interruption.deferring { held.append(Held(try options.logIn(token))) }
+        var held: [Held] = [Held(try options.logIn(token))]
         for _ in 0..<sessions { held.append(Held(try token.openSession(readWrite: false))) }
         try wait(at: .loggedIn)
         let shared = Shared()

@@ -33,7 +33,7 @@ struct MakeKey: ParsableCommand {
             throw BenchError(description: "\(pinFile) contains no PIN")
         }
         var session = try token.openSession(readWrite: true)
-        try token.logIn(as: .user, pin: secret, through: &session)
+        try Interruption.deferring { try token.logIn(as: .user, pin: secret, through: &session) }
         _ = try session.createObject(
             Template {
                 $0[.objectClass] = .secretKey

@@ -79,7 +79,8 @@ struct ModuleOptions: ParsableArguments {
         guard let pin = SecretBytes(moving: &bytes) else {
             throw BenchError(description: "\(pinFile) contains no PIN")
         }
-        try token.logIn(as: .user, pin: pin, through: &session)
+        // SoftHSM rewrites its token's file at each login, and a process that ends meanwhile destroys the token.
+        try Interruption.deferring { try token.logIn(as: .user, pin: pin, through: &session) }
         return session
     }
 

@@ -125,20 +125,10 @@ extension Catalog {
     mutating func discardGenerated(
         _ operation: OperationID, _ identity: KeyIdentity, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
-        var key = try pendingKey(operation)
+        let key = try pendingKey(operation)
         guard key.generated?.identity == identity else { throw .operationUnknown(operation) }
         guard key.sealed == nil else { throw .operationUnknown(operation) }
-        key.generated = nil
-        key.replicas = [:]
-        if key.importedCheckValue == nil { key.application?.publicAttributes = [] }
-        // All attempts so far, not only the one that had won: while it stood, the objects of the others were
-        // orphans, and their destruction may be on its way. What was once an orphan must never be used.
-        for position in key.attempts.indices
-        where key.attempts[position].identity == identity || !planted("only-winner-discarded") {
-            key.attempts[position].isDiscarded = true
-        }
-        store(key, &changes)
-        return .key(key)
+        return restart(key, &changes)
     }
 
     mutating func changeProof(
@@ -166,9 +156,15 @@ extension Catalog {
     /// Makes orphans of everything that has been generated for the key.
     private mutating func restart(_ key: ManagedKey, _ changes: inout [RowChange]) -> CatalogOutcome {
         var key: ManagedKey = key
+        // All attempts so far, not only the one that had won: while it stood, the objects of the others were
+        // orphans, and their destruction may be on its way. What was once an orphan must never be used.
+        for position in key.attempts.indices
+        where key.attempts[position].identity == key.generated?.identity || !planted("only-winner-discarded")
+        {
+            key.attempts[position].isDiscarded = true
+        }
         (key.generated, key.replicas) = (nil, [:])
-        key.application?.publicAttributes = []
-        for position in key.attempts.indices { key.attempts[position].isDiscarded = true }
+        if key.importedCheckValue == nil { key.application?.publicAttributes = [] }
         store(key, &changes)
         return .key(key)
     }

@@ -55,7 +55,7 @@ package final class OverloadRetry {
 }
 
 extension Function {
-    var createsObject: Bool {
+    package var createsObject: Bool {
         switch self {
         case .generateKey, .generateKeyPair, .createObject, .copyObject, .unwrapKey, .deriveKey: true
         default: false

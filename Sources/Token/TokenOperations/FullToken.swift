@@ -33,7 +33,7 @@ extension TokenOperator {
 
 extension PKCS11Error {
     fileprivate var isLackOfRoom: Bool {
-        [.generateKey, .generateKeyPair, .unwrapKey, .createObject, .copyObject].contains(function)
+        function.createsObject
             && [CKR.DEVICE_MEMORY, CKR.TOKEN_RESOURCE_EXCEEDED].contains(
                 ModuleFailures.current.portable(UInt64(returnValue.rawValue)))
     }

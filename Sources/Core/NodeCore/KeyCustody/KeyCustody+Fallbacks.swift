@@ -28,7 +28,7 @@ extension KeyCustody {
         guard supportsChosenProofs, catalog.mayFallBackToSingleReplica(key), let application = key.application
         else { return false }
         // A refusal alone may be a passing fault, which must not cost the key its redundancy.
-        guard !catalog.canReplicate(application, minimum: key.minimumReplicas) else {
+        guard catalog.needsSingleReplica(application, in: key.partition, minimum: key.minimumReplicas) else {
             return catalog.presentEndpoints.contains { awaitsTrial(of: key.variant, on: $0) }
         }
         works[key.operation]?.refusedProofs = []

@@ -26,10 +26,12 @@ extension ApplicationKey {
         var uses: [UInt64] = proof.uses.filter(template.flag)
         // A use is added only for a key that is useful without any of its own proofs.
         if uses.isEmpty || template.flag(CKA.WRAP) || template.flag(CKA.UNWRAP) {
-            let decrypts: Bool = template.flag(CKA.UNWRAP) || uses.isEmpty && template.flag(CKA.VERIFY)
-            uses += (cipher.isTripleDES && decrypts ? [CKA.DECRYPT, CKA.ENCRYPT] : [CKA.ENCRYPT]).filter {
-                !uses.contains($0)
+            var added: [UInt64] = [CKA.ENCRYPT]
+            if cipher.isTripleDES, template.flag(CKA.UNWRAP) || uses.isEmpty && template.flag(CKA.VERIFY) {
+                // Some HSMs refuse a key that wraps and decrypts.
+                added.insert(CKA.DECRYPT, at: template.flag(CKA.WRAP) ? 1 : 0)
             }
+            uses += added.filter { !uses.contains($0) }
         }
         // HSMs in FIPS mode decrypt with triple DES, but no longer encrypt.
         if cipher.isTripleDES, template.flag(CKA.DECRYPT) {
@@ -40,15 +42,16 @@ extension ApplicationKey {
 }
 
 extension MechanismUse {
-    /// The computations that can prove a key of this cipher, by the CKA_ number of the use that each needs.
-    package static func proofs(of cipher: KeyAlgorithm) -> [UInt64: MechanismUse] {
-        let (ecb, cmac, derivation): (UInt64, UInt64, UInt64) =
-            cipher.isTripleDES
-            ? (CKM.DES3_ECB, CKM.DES3_CMAC, CKM.DES3_ECB_ENCRYPT_DATA)
-            : (CKM.AES_ECB, CKM.AES_CMAC, CKM.AES_ECB_ENCRYPT_DATA)
-        return [
-            CKA.ENCRYPT: MechanismUse(ecb, CKF.ENCRYPT), CKA.DECRYPT: MechanismUse(ecb, CKF.DECRYPT),
-            CKA.SIGN: MechanismUse(cmac, CKF.SIGN), CKA.DERIVE: MechanismUse(derivation, CKF.DERIVE),
-        ]
+    /// The computation that proves a key of this cipher with the use of this CKA_ number; nil if that use has none.
+    package static func proof(of cipher: KeyAlgorithm, by use: UInt64) -> MechanismUse? {
+        let isDES: Bool = cipher.isTripleDES
+        return switch use {
+        case CKA.ENCRYPT: MechanismUse(isDES ? CKM.DES3_ECB : CKM.AES_ECB, CKF.ENCRYPT)
+        case CKA.DECRYPT: MechanismUse(isDES ? CKM.DES3_ECB : CKM.AES_ECB, CKF.DECRYPT)
+        case CKA.SIGN: MechanismUse(isDES ? CKM.DES3_CMAC : CKM.AES_CMAC, CKF.SIGN)
+        case CKA.DERIVE:
+            MechanismUse(isDES ? CKM.DES3_ECB_ENCRYPT_DATA : CKM.AES_ECB_ENCRYPT_DATA, CKF.DERIVE)
+        default: nil
+        }
     }
 }

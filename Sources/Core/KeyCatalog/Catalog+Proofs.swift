@@ -9,7 +9,7 @@ extension ApplicationKey {
         // A derivation is replaced with an encryption if necessary.
         let hasChoice: Bool =
             provingAttribute == CKA.DERIVE && (template.flag(CKA.ENCRYPT) || masterAlgorithm != nil)
-        return hasChoice ? nil : provingAttribute.flatMap { MechanismUse.proofs(of: cipher)[$0] }
+        return hasChoice ? nil : provingAttribute.flatMap { MechanismUse.proof(of: cipher, by: $0) }
     }
 }
 

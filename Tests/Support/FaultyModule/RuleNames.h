@@ -56,7 +56,8 @@
     X(NO_RSA1024, "no-rsa1024", 20) \
     X(NO_CTR, "no-ctr", 15) \
     X(NO_CBC_DERIVE, "no-cbc-derive", 15) \
-    X(SHORT_LIST, "short-list", 15)
+    X(SHORT_LIST, "short-list", 15) \
+    X(NO_WRAP_DECRYPT, "no-wrap-decrypt", 10)
 
 #define RULE_CONSTANT(CONSTANT, NAME, PERCENT) CONSTANT,
 #define RULE_ROW(CONSTANT, NAME, PERCENT) {NAME, PERCENT},

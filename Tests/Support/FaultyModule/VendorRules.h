@@ -44,6 +44,10 @@ static CK_RV check_new_object(CK_SESSION_HANDLE session, CK_ATTRIBUTE *template,
         || (enforces(ALWAYS_MODIFIABLE) && says(template, count, CKA_MODIFIABLE, CK_FALSE))) {
         return CKR_ATTRIBUTE_VALUE_INVALID;
     }
+    if (enforces(NO_WRAP_DECRYPT) && says(template, count, CKA_WRAP, CK_TRUE)
+        && says(template, count, CKA_DECRYPT, CK_TRUE)) {
+        return CKR_TEMPLATE_INCONSISTENT;
+    }
     if (enforces(NO_SESSION_OBJECTS) && !is_token_object) return PRIMUS_NO_SESSION_OBJECTS;
     if (enforces(NO_EXTRACTABLE_TOKEN_KEYS) && is_token_object && says(template, count, CKA_EXTRACTABLE, CK_TRUE)) {
         const char *overrides = getenv("CKNFAST_OVERRIDE_SECURITY_ASSURANCES");

@@ -244,12 +244,26 @@ def test_unwrapped_value_of_the_wrong_length_is_invalid(cluster):
     assert results == ["ATTRIBUTE_VALUE_INVALID", "OK"]
 
 
-@hsms({"hsm-a": "no-des-encrypt", "hsm-b": "no-des-encrypt no-cmac"})
-def test_imported_key_is_verified_with_a_use_that_it_lacks(cluster):
-    cms, flags = connect(cluster), only("SIGN", "UNWRAP")
-    key = cms.create("imported", **TRIPLE_DES | flags, VALUE=DES_KEY)
-    assert cms.flags(key, *flags) == list(flags.values())
-    assert outcome(cms.use, "Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == "KEY_FUNCTION_NOT_PERMITTED"
+@pytest.mark.parametrize(
+    "uses",
+    [
+        pytest.param(
+            ["SIGN UNWRAP", "SIGN WRAP UNWRAP", "WRAP UNWRAP"],
+            marks=hsms({"hsm-a": "no-des-encrypt", "hsm-b": "no-des-encrypt no-cmac"}),
+            id="decryption",
+        ),
+        pytest.param(
+            ["SIGN WRAP UNWRAP", "WRAP UNWRAP"], marks=hsms(dict.fromkeys(TWO, "no-wrap-decrypt")), id="encryption"
+        ),
+    ],
+)
+def test_key_is_verified_with_a_use_that_it_lacks(cluster, uses):
+    cms = connect(cluster)
+    for flags in (only(*names.split()) for names in uses):
+        template = TRIPLE_DES | flags
+        for key in cms("C_CreateObject", template | {"VALUE": DES_KEY}, Words()), generate_triple_des(cms, template):
+            assert cms.flags(key, *flags) == list(flags.values())
+            assert outcome(cms.use, "Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == "KEY_FUNCTION_NOT_PERMITTED"
 
 
 @hsms(THREE | {"hsm-c": "derive-unlisted no-des-encrypt"})

@@ -263,15 +263,15 @@ extension ApplicationKey {
         if kind?.isBlockCipher == true {
             helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
         }
-        // The node may choose any proof. Some HSMs refuse a key that wraps and decrypts, so that is never a spare one.
-        if !template.flag(CKA.WRAP), proofChoices.contains(where: { $0.provingAttribute == CKA.DECRYPT }) {
-            helping.append(CKA.DECRYPT)
-        }
+        // The node may choose any proof. Some HSMs refuse a key that wraps and decrypts, and a carrier wraps nothing.
+        let decrypts: Bool = proofChoices.contains { $0.provingAttribute == CKA.DECRYPT }
+        if decrypts { helping.append(CKA.DECRYPT) }
+        let omitsWrap: Bool = decrypts && !template.flag(CKA.DECRYPT)
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
         let asked = (proofChoices.first ?? self).forReplicas.template.filter {
             uses.contains($0.type) && !helping.contains($0.type)
         }
-        .map { WireAttribute($0.type, bytes: $0.value) }
+        .map { WireAttribute($0.type, bytes: omitsWrap && $0.type == CKA.WRAP ? boolByte(false) : $0.value) }
         return [
             WireAttribute(
                 CKA.CLASS, bytes: ulongBytes(kind?.isPair == true ? CKO.PRIVATE_KEY : CKO.SECRET_KEY)),

@@ -48,7 +48,9 @@ final class UseTrials {
             $0.keys.allows(trial.kind.keyType) && listed.contains(MechanismType(UInt($0.type)))
         }
         // Placement depends on the proofs, which some HSMs compute without listing their mechanisms.
-        let proofs: [MechanismUse] = first.cipher.map { Array(MechanismUse.proofs(of: $0).values) } ?? []
+        let proofs: [MechanismUse] = trial.kind.descriptor.proof.uses.compactMap { use in
+            first.cipher.flatMap { MechanismUse.proof(of: $0, by: use) }
+        }
         samples = (Self.usualSamples + (trial.request.uses ?? [])).filter {
             $0.suits(secretKey: trial.request.variant)
                 && (listed.contains(MechanismType(UInt($0.mechanism))) || proofs.contains($0))

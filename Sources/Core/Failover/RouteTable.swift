@@ -121,6 +121,10 @@ package final class RouteTable: Sendable {
         for mechanism in directory.mechanisms where listing[mechanism.type] == nil {
             listing[mechanism.type] = .all
         }
+        for (endpoint, routes) in zip(directory.endpoints, byEndpoint) where endpoint.paddingGroup != 0 {
+            let number: UInt64 = Self.routingNumber(ofPadding: endpoint.paddingGroup)
+            if !listing.isEmpty { listing[number] = routes.union(listing[number] ?? EndpointSet()) }
+        }
         self.listing = listing
         endpoints = directory.endpoints
         refusedMechanisms = Set(

@@ -1,7 +1,7 @@
 import ClusterModel
 
 // CKM_AES_KEY_WRAP_PAD is RFC 5649 on some HSMs and RFC 3394 with PKCS #7 padding on others. A key that one kind has
-// wrapped is invalid for the other, so the cluster offers only one meaning, and keeps it when HSMs are added.
+// wrapped is invalid for the other, so the cluster wraps with only one meaning, and keeps it when HSMs are added.
 
 /// What the catalog knows about an HSM's CKM_AES_KEY_WRAP_PAD. HSMs with equal evidence are taken to mean the same.
 package struct PaddingEvidence: Hashable, Sendable, Codable {
@@ -14,13 +14,21 @@ package struct PaddingEvidence: Hashable, Sendable, Codable {
     var alternatives: [UInt64]
 
     var provesRFC5649: Bool { hasRFC5649 && alternatives.isEmpty }
+
+    /// A number from 1 to 32 that is equal for equal evidence.
+    var group: UInt8 {
+        let candidates: [UInt64] = KeyWrap.padded.mechanisms.filter { $0 != CKM.AES_KEY_WRAP_PAD }
+        return 1 + candidates.reduce(hasRFC5649 ? 1 : 0) { $0 << 1 | (alternatives.contains($1) ? 1 : 0) }
+    }
 }
 
 /// The endpoints that list CKM_AES_KEY_WRAP_PAD, in the order of their names.
 package struct KeyWrapPaddingSplit: Sendable {
     package var serving: [EndpointName] = []
-    /// They must not serve it.
+    /// They must not wrap with it.
     package var others: [EndpointName] = []
+    /// `Directory.Endpoint.paddingGroup` of those that are enrolled.
+    package var groups: [EndpointName: UInt8] = [:]
 }
 
 extension Catalog {
@@ -33,7 +41,8 @@ extension Catalog {
         guard let chosen = keyWrapPadding(among: found) else { return KeyWrapPaddingSplit() }
         let listing: [EndpointName] = found.keys.sorted()
         return KeyWrapPaddingSplit(
-            serving: listing.filter { found[$0] == chosen }, others: listing.filter { found[$0] != chosen })
+            serving: listing.filter { found[$0] == chosen }, others: listing.filter { found[$0] != chosen },
+            groups: found.filter { endpoints[$0.key]?.isEnrolled == true }.mapValues(\.group))
     }
 
     /// The meaning to record. Nil if one has been recorded, or if the cluster is still being set up.
@@ -53,14 +62,26 @@ extension Catalog {
         return chosen
     }
 
-    /// The recorded meaning while an HSM has it. Otherwise RFC 5649 if an HSM is known to have that, or else the
-    /// meaning of the first HSM by name.
+    /// Whether none of these HSMs has a replica of the key or is going to receive one.
+    package func isOutOfReach(_ key: ManagedKey, of names: [EndpointName]) -> Bool {
+        !names.contains { key.replicas[$0]?.isVerified == true || !key.sources.isEmpty && lacks(key, on: $0) }
+    }
+
+    /// The recorded meaning while an HSM has it, and otherwise that of the oldest HSM. The first choice is RFC 5649 if
+    /// an HSM is known to have that, or else the meaning of the first HSM by name.
     private func keyWrapPadding(among found: [EndpointName: PaddingEvidence]) -> PaddingEvidence? {
         // An HSM that is not enrolled yet has had no trial, and must not change the meaning.
-        let enrolled: [PaddingEvidence] = found.keys.sorted().filter { endpoints[$0]?.isEnrolled == true }
-            .compactMap { found[$0] }
-        return enrolled.first { $0 == counters.keyWrapPadding } ?? enrolled.first(where: \.provesRFC5649)
-            ?? enrolled.first
+        let enrolled: [EndpointName] = found.keys.sorted().filter { endpoints[$0]?.isEnrolled == true }
+        guard let recorded = counters.keyWrapPadding else {
+            let meanings: [PaddingEvidence] = enrolled.compactMap { found[$0] }
+            return meanings.first(where: \.provesRFC5649) ?? meanings.first
+        }
+        // One that is still receiving its keys could not take the calls over.
+        let serving: [EndpointName] = enrolled.filter { endpoints[$0]?.wasInService == true }
+        let candidates: [EndpointName] = serving.isEmpty ? enrolled : serving
+        if candidates.contains(where: { found[$0] == recorded }) { return recorded }
+        func rank(_ name: EndpointName) -> UInt64 { endpoints[name]?.templateDefaults?.rank ?? .max }
+        return candidates.min { rank($0) < rank($1) }.flatMap { found[$0] }
     }
 
     private func paddingEvidence(
@@ -68,13 +89,12 @@ extension Catalog {
     ) -> [EndpointName: PaddingEvidence] {
         var found: [EndpointName: PaddingEvidence] = [:]
         for name in names {
-            guard let listed = mechanisms(name)?.map(\.type), listed.contains(CKM.AES_KEY_WRAP_PAD) else {
-                continue
-            }
+            guard let listed = mechanisms(name), listed.contains(where: { $0.type == CKM.AES_KEY_WRAP_PAD })
+            else { continue }
             found[name] = PaddingEvidence(
                 hasRFC5649: endpoints[name]?.transportKey?.opens(.padded) == true,
-                alternatives: KeyWrap.padded.mechanisms.filter {
-                    $0 != CKM.AES_KEY_WRAP_PAD && listed.contains($0)
+                alternatives: KeyWrap.padded.mechanisms.filter { type in
+                    type != CKM.AES_KEY_WRAP_PAD && listed.contains { $0.type == type }
                 })
         }
         return found

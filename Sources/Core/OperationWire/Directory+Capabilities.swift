@@ -31,8 +31,10 @@ extension Directory.Endpoint {
 
     /// Zero means the defaults, which a directory of an earlier version implies.
     var flags: UInt8 {
-        get { (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) }
-        set { (revealsKeys, combinesKeys) = (newValue & 1 != 0, newValue & 2 == 0) }
+        get { (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) | paddingGroup << 2 }
+        set {
+            (revealsKeys, combinesKeys, paddingGroup) = (newValue & 1 != 0, newValue & 2 == 0, newValue >> 2)
+        }
     }
 
     fileprivate mutating func add(_ use: MechanismUse, _ variant: KeyVariant) {

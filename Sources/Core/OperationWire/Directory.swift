@@ -90,6 +90,8 @@ package struct Directory: Hashable, Sendable {
         package var revealsKeys: Bool = false
         /// False if it lists no mechanism that wraps, unwraps or derives, so that no call has two keys.
         package var combinesKeys: Bool = true
+        /// Equal for HSMs that pad CKM_AES_KEY_WRAP_PAD alike, and less than 64. 0 if the HSM lacks the mechanism.
+        package var paddingGroup: UInt8 = 0
         /// Nil if unknown.
         package var parity: ParityConvention?
         /// The uses that it has refused in trials.
@@ -164,6 +166,8 @@ package struct Directory: Hashable, Sendable {
             package static let trusted = Flags(rawValue: 1 << 15)
             /// The key exists, but all its replicas are damaged. A CMS that did not find it would use an older one.
             package static let damaged = Flags(rawValue: 1 << 16)
+            /// No HSM with the cluster's padding of CKM_AES_KEY_WRAP_PAD has the key or is going to receive it.
+            package static let otherPadding: Flags = Flags(rawValue: 1 << 17)
 
             package static let uses: [(attribute: UInt64, flag: Flags)] = [
                 (CKA.ENCRYPT, .encrypt), (CKA.DECRYPT, .decrypt), (CKA.WRAP, .wrap),

@@ -20,18 +20,26 @@ struct DirectoryTracker {
     private var endpoints: [String] = []
     private var positions: [EndpointName: UInt32] = [:]
     private var partitions: PartitionRegistry?
+    /// The HSMs with the cluster's key wrap padding. Empty unless another HSM pads differently.
+    private var usualPadding: [EndpointName: EndpointProfile] = [:]
     private var objects: [UInt64: ApplicationObject] = [:]
     /// The key that each entry belongs to. A failed key can have the number of another.
     private var owners: [UInt64: OperationID] = [:]
 
     /// The changes since the last call.
     /// - Parameter names: The directory's endpoints, to whose positions the entries refer.
-    mutating func changes(in catalog: Catalog, endpoints names: [String]) -> DirectoryChanges {
+    mutating func changes(in catalog: Catalog, endpoints names: [String], padding: KeyWrapPaddingSplit)
+        -> DirectoryChanges
+    {
         // Replicas on a new endpoint are left out until it serves, so that filling it does not rewrite the files.
         let all = Dictionary(uniqueKeysWithValues: names.enumerated().map { (EndpointName($1), UInt32($0)) })
         let positions = all.filter { catalog.endpoints[$0.key]?.wasInService != false }
+        let usual: [EndpointName] = padding.others.isEmpty ? [] : padding.serving
+        let profiles: [EndpointName: EndpointProfile] = Dictionary(
+            uniqueKeysWithValues: usual.map { ($0, catalog.profile(of: $0)) })
         let changed =
             names == endpoints && positions == self.positions && partitions == catalog.partitions
+                && profiles == usualPadding
             ? catalog.keyIndex.changes(since: cursor) : nil
         if changed == nil { self = DirectoryTracker() }
         var changes = DirectoryChanges(isComplete: changed == nil)
@@ -49,6 +57,9 @@ struct DirectoryTracker {
                 of: key, catalog.partitions, isServed ? positions : all)
             {
                 if key.isDamaged, entry.objectClass != CKO.PUBLIC_KEY { entry.flags.insert(.damaged) }
+                if !usual.isEmpty, entry.objectClass == CKO.SECRET_KEY, catalog.isOutOfReach(key, of: usual) {
+                    entry.flags.insert(.otherPadding)
+                }
                 owners[entry.number] = key.operation
                 changes.entries[entry.number] = entry
             }
@@ -64,7 +75,7 @@ struct DirectoryTracker {
         (cursor, self.positions, partitions, objects) = (
             catalog.keyIndex.cursor, positions, catalog.partitions, catalog.objects
         )
-        endpoints = names
+        (endpoints, usualPadding) = (names, profiles)
         return changes
     }
 }

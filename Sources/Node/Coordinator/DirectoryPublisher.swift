@@ -110,7 +110,12 @@ final class DirectoryPublisher: @unchecked Sendable {
         directory.topology = now.topology
         directory.topology?.lineage = lineage
         directory.slots = now.partitions.slots(cluster: configuration.cluster)
-        var changes = tracker.changes(in: node.catalog, endpoints: directory.endpoints.map(\.name))
+        let names: [String] = directory.endpoints.map(\.name)
+        var changes = tracker.changes(
+            in: node.catalog, endpoints: names,
+            padding: node.catalog.keyWrapPaddingSplit(of: names.map { EndpointName($0) }) {
+                node.mechanisms(of: $0)
+            })
         if let previous {
             directory.restoreCatalogState(from: previous)
             changes.entries = Dictionary(directory.keys.map { ($0.number, $0) }) { first, _ in first }
@@ -239,7 +244,7 @@ extension DirectoryPublisher {
         }
 
         let inService = Set(node.catalog.endpointsInService)
-        let otherPadding = node.catalog.keyWrapPaddingSplit(of: names) { node.mechanisms(of: $0) }.others
+        let padding = node.catalog.keyWrapPaddingSplit(of: names) { node.mechanisms(of: $0) }
         let offered = MechanismOffers(
             endpoints: names.map {
                 MechanismOffers.Endpoint(
@@ -249,7 +254,7 @@ extension DirectoryPublisher {
             guard var listed = names.firstIndex(of: name).flatMap({ offered.mechanisms[$0] }) else {
                 return nil
             }
-            if otherPadding.contains(name) { listed.removeAll { $0.type == CKM.AES_KEY_WRAP_PAD } }
+            if padding.others.contains(name) { listed.removeAll { $0.type == CKM.AES_KEY_WRAP_PAD } }
             return listed
         }
         var directory = Directory(
@@ -287,6 +292,7 @@ extension DirectoryPublisher {
             directory.endpoints[position].setCapabilities(
                 node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
                 sharesWraps: node.catalog.sharesWrapsWithExporters(name))
+            directory.endpoints[position].paddingGroup = padding.groups[name] ?? 0
             directory.endpoints[position].combinesKeys =
                 listed(by: name)?.contains { $0.flags & (CKF.WRAP | CKF.UNWRAP | CKF.DERIVE) != 0 } ?? true
         }

@@ -427,7 +427,8 @@ class Cluster(ExitStack):
 
         def serves(endpoint):
             states = [seen["state"] for seen in endpoint["observedBy"]]
-            return endpoint["inService"] and states == ["in service"] * len(endpoint["nodes"])
+            is_ready = endpoint["inService"] and states == ["in service"] * len(endpoint["nodes"])
+            return is_ready or endpoint["state"] == "removed"
 
         wait_for(
             "all endpoints to serve", lambda: (found := self.try_json("endpoints", "list")) and all(map(serves, found))

@@ -3,6 +3,7 @@
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, utils
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap_with_padding
 
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
@@ -63,6 +64,65 @@ def test_added_hsm_does_not_change_the_padding_of_wrapped_keys(cluster, is_store
         session.find("wrapping")
         assert outcome(wrap) == "DEVICE_ERROR"
         assert "no working HSM serves calls with CKM_AES_KEY_WRAP_PAD" in answer("useKeys")
+
+
+@pytest.mark.cluster(nodes=1, endpoints=["hsm-a"], hsm="nss", faults=True, change=with_two_sources)
+def test_keys_that_were_wrapped_with_either_padding_can_be_unwrapped(cluster):
+    with cluster.application() as session:
+        wrapping = session.create("wrapping", **AES, VALUE=BLOCK, WRAP=True, UNWRAP=True)
+
+        def wrap():
+            session.find("wrapping")
+            key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+            return session("C_WrapKey", PADDED, wrapping, key, Buffer(64))
+
+        def use(wrapped, **more):
+            key = session("C_UnwrapKey", PADDED, wrapping, wrapped, AES | {"ENCRYPT": True} | more, Words())
+            assert session.encrypt(key) == software_encrypt(BLOCK)
+
+        usual, other, invalid = wrap(), aes_key_wrap_with_padding(BLOCK, BLOCK), bytes(32)
+        add(cluster, "soft")
+        # An HSM that has never wrapped a key for the cluster is not needed to reject one.
+        serve_from(cluster, "hsm-a", ["soft"])
+        session.find("wrapping")
+        assert outcome(use, invalid) == "WRAPPED_KEY_INVALID"
+        serve_from(cluster, "soft", [])
+        cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
+        assert wrap() == other != usual
+        add(cluster, "nss")
+        assert wrap() == usual
+        for wrapped in usual, other:
+            use(wrapped)
+            use(wrapped, TOKEN=True, VALUE_LEN=len(BLOCK))
+        assert outcome(use, invalid) == "WRAPPED_KEY_INVALID"
+        assert {cluster.endpoint(name)["state"] for name in ("soft", "nss")} == {"in service"}
+        serve_from(cluster, "soft", ["nss"])
+        session.find("wrapping")
+        assert [outcome(use, wrapped) for wrapped in (usual, other)] == ["DEVICE_ERROR", "OK"]
+        serve_from(cluster, "nss", ["soft"])
+        session.find("wrapping")
+        assert [outcome(use, wrapped) for wrapped in (usual, other)] == ["OK", "DEVICE_ERROR"]
+
+
+@NSS
+def test_key_that_cannot_reach_the_usual_hsms_wraps_with_the_padding_of_its_own(cluster):
+    with cluster.application() as session:
+        base = session.create("base", **AES, VALUE=BLOCK, WRAP=True, UNWRAP=True, DERIVE=True)
+        add(cluster, "soft")
+        # The only replica that could be copied is lost.
+        cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
+        add(cluster, "nss")
+        assert [one["endpoint"] for one in cluster.json("keys", "show", "base")["replicas"]] == ["soft"]
+        session.find("base")
+        key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+        how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | {"WRAP": True, "UNWRAP": True}
+        derived = session("C_DeriveKey", how, base, template | {"VALUE_LEN": 16}, Words())
+        for wrapping, value in (base, BLOCK), (derived, software_encrypt(BLOCK)):
+            wrapped = session("C_WrapKey", PADDED, wrapping, key, Buffer(64))
+            assert wrapped == aes_key_wrap_with_padding(value, BLOCK)
+            copy = session("C_UnwrapKey", PADDED, wrapping, wrapped, AES | {"ENCRYPT": True}, Words())
+            assert session.encrypt(copy) == software_encrypt(BLOCK)
+            assert outcome(session, "C_UnwrapKey", PADDED, wrapping, bytes(32), AES, Words()) == "WRAPPED_KEY_INVALID"
 
 
 @NSS

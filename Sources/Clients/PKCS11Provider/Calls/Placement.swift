@@ -84,7 +84,7 @@ extension DirectoryView {
 
     /// The operation of a recipe and its first key. Nil unless some HSM is expected to refuse its mechanism.
     private func refusableCreation(by recipe: Recipe) -> (Operation, base: KeySource)? {
-        guard table.hasRefusals(of: recipe.mechanism?.mechanism.type), let base = recipe.sources.first
+        guard table.hasRefusals(of: recipe.mechanism?.routingNumber), let base = recipe.sources.first
         else { return nil }
         return recipe.operation(ObjectReference.placeholders(recipe.sources.count)).map { ($0, base) }
     }
@@ -99,7 +99,7 @@ extension DirectoryView {
                 .subtracting(routes(lackingKeyTypeOf: recipe.template))
             if let mechanism = recipe.mechanism {
                 creators = creators.intersection(
-                    isRedefined(mechanism) ? EndpointSet() : table.routes(offering: mechanism.mechanism.type))
+                    isRedefined(mechanism) ? EndpointSet() : table.routes(offering: mechanism.routingNumber))
             }
             if let (creation, base) = refusableCreation(by: recipe) {
                 let isCompared: Bool = if case .derive = recipe { checksMasterKey([base]) } else { false }

@@ -39,7 +39,7 @@ struct ProviderCall {
 
     fileprivate var requirements: RouteRequirements {
         var needs: RouteRequirements = RouteRequirements(
-            mechanism: mechanism?.mechanism.type, allowed: allowed, needsService: needsService)
+            mechanism: mechanism?.routingNumber, allowed: allowed, needsService: needsService)
         needs.resumed = resumed
         if !keys.isEmpty { needs.keyHolders = view.holders(of: keys) }
         guard needs.keyHolders?.isEmpty == true else { return needs }
@@ -108,7 +108,7 @@ extension Library {
             var routed: Call = try route(&call)
             let isFirst: Bool = offered.isEmpty
             offered = offered.union(routed.eligible)
-            if call.view.table.hasRefusals(of: call.mechanism?.mechanism.type) {
+            if call.view.table.hasRefusals(of: call.mechanism?.routingNumber) {
                 let (operation, keys): (Operation, [KeySource]) = plan.subject(of: call)
                 routed.applyCapabilities(
                     for: operation, keys.first.flatMap(call.view.variant),

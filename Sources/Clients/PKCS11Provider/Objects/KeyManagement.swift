@@ -48,6 +48,16 @@ extension Library {
 
     /// Creates a session object for the first time, as a call of its own.
     func create(_ object: SessionObject, check: CallCheck? = nil, in view: DirectoryView) throws(Refusal) {
+        do throws(Refusal) {
+            try createFromRecipe(object, check: check, in: view)
+        } catch {
+            try unwrapWithOtherPaddings(object, after: error, check: check, in: view)
+        }
+    }
+
+    func createFromRecipe(_ object: SessionObject, check: CallCheck?, in view: DirectoryView)
+        throws(Refusal)
+    {
         var (call, plan): (ProviderCall, SingleRequest) = object.creation(in: view)
         call.check = check
         let done: CompletedCall
@@ -273,9 +283,10 @@ extension Library {
         guard let length else { throw .arguments }
         try session.with { state throws(Refusal) in
             let view = try self.view(&state)
-            let flat = try self.mechanism(mechanism, in: view)
+            var flat = try self.mechanism(mechanism, in: view)
             let wrapping = try self.flagged(
                 wrappingKey, .wrap, in: view, otherwise: Refusal(CKR_WRAPPING_KEY_HANDLE_INVALID))
+            flat.padding = view.otherPadding(for: flat, wrappingKey: wrapping)
             let wanted = try self.source(key, in: view)
             let sources = [wrapping, wanted] + flat.sources
             func send(_ flat: FlatMechanism) throws(Refusal) -> OperationReply.Body {

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import Failover
 internal import OperationWire
 internal import Synchronization
 
@@ -93,6 +94,11 @@ struct FlatMechanism: Sendable {
     var definition: UInt64?
     /// The output fields of the parameter in the application's memory.
     var outputs: [(address: UInt, count: Int)] = []
+    /// Set if only HSMs that do not have the cluster's padding of CKM_AES_KEY_WRAP_PAD may get the call.
+    var padding: OtherPadding?
+
+    /// The number under which the route table knows the HSMs that have it.
+    var routingNumber: UInt64 { padding?.routingNumber ?? mechanism.type }
 
     func wire(_ references: ArraySlice<ObjectReference>) -> WireMechanism {
         guard !sources.isEmpty else { return mechanism }

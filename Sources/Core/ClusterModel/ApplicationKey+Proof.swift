@@ -3,6 +3,8 @@
 extension ApplicationKey {
     /// The command version from which nodes and token hosts know `chosenProof`.
     package static let proofVersion: UInt64 = 20
+    /// The command version from which a pending key can change to a proof by CMAC although it may not sign.
+    package static let addedMACVersion: UInt64 = 21
 
     /// The use with which a secret key computes its proof.
     package var provingAttribute: UInt64? {
@@ -29,7 +31,9 @@ extension ApplicationKey {
             var added: [UInt64] = [CKA.ENCRYPT]
             if cipher.isTripleDES, template.flag(CKA.UNWRAP) || uses.isEmpty && template.flag(CKA.VERIFY) {
                 // Some HSMs refuse a key that wraps and decrypts.
-                added.insert(CKA.DECRYPT, at: template.flag(CKA.WRAP) ? 1 : 0)
+                added =
+                    template.flag(CKA.WRAP)
+                    ? [CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN] : [CKA.DECRYPT, CKA.ENCRYPT]
             }
             uses += added.filter { !uses.contains($0) }
         }

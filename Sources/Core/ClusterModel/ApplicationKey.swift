@@ -160,7 +160,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
 
     /// The same key with its permissions written down: when the application names none, the usual ones of its kind;
     /// when it names some, the others are denied.
-    package func completed() -> ApplicationKey {
+    /// - Parameter mayWrap: Whether the usual permissions of a secret key include wrapping and unwrapping.
+    package func completed(mayWrap: Bool = true) -> ApplicationKey {
         guard let kind else { return self }
         func complete(_ template: [ObjectAttribute], _ usual: [UInt64], of all: [UInt64]) -> [ObjectAttribute]
         {
@@ -179,8 +180,8 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case .secret(let secret):
             let diversifying = [CKA.ENCRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
             let isMasterKey = kind.isBlockCipher && KeyLabel.names(template)
-            key.template = complete(
-                template, isMasterKey ? diversifying : secret.defaultUses, of: secret.uses)
+            let usual: [UInt64] = secret.defaultUses.filter { mayWrap || $0 != CKA.WRAP && $0 != CKA.UNWRAP }
+            key.template = complete(template, isMasterKey ? diversifying : usual, of: secret.uses)
         }
         return key
     }

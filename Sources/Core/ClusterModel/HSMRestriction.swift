@@ -15,6 +15,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
     case alwaysPrivate = "always-private"
     case alwaysModifiable = "always-modifiable"
     case noCopy = "no-copy"
+    case noWrapWithDecrypt = "no-wrap-decrypt"
     case uniqueID = "unique-id"
     case noTokenKeys = "no-token-keys"
     case noExtractableTokenKeys = "no-extractable-token-keys"
@@ -44,6 +45,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .alwaysPrivate: "public keys are created as private objects"
         case .alwaysModifiable: "replicas and the transport key remain modifiable"
         case .noCopy: "a key can be adopted only if this HSM can wrap and unwrap it"
+        case .noWrapWithDecrypt: "a key cannot have both CKA_WRAP and CKA_DECRYPT on this HSM"
         case .uniqueID: "the cluster does not need duplicate IDs"
         case .noTokenKeys: "no key can be generated on this HSM"
         case .noDestroy: "destroyed keys and orphans remain on this HSM"
@@ -68,6 +70,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
                 + "keys, or declare vendor replication with 'hsmcluster endpoints share'."
         case .noLargeWrappingKeys: "Allow RSA keys of 3,072 bits, or import the keys."
         case .noTransportKey: "Remove and enable the endpoint, which enrols a new transport key."
+        case .noWrapWithDecrypt: "Use separate keys for wrapping and for decryption."
         case .noTokenKeys: "Log in as a user who may create keys."
         case .noExtractableTokenKeys:
             "Allow extractable token keys (nShield: CKNFAST_OVERRIDE_SECURITY_ASSURANCES=tokenkeys), import the keys, "

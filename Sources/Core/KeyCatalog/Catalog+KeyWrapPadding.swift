@@ -15,10 +15,13 @@ package struct PaddingEvidence: Hashable, Sendable, Codable {
 
     var provesRFC5649: Bool { hasRFC5649 && alternatives.isEmpty }
 
-    /// A number from 1 to 32 that is equal for equal evidence.
+    /// A number from 1 to 31 for each evidence. Only an HSM with the mechanisms of all vendors would need 32.
     var group: UInt8 {
         let candidates: [UInt64] = KeyWrap.padded.mechanisms.filter { $0 != CKM.AES_KEY_WRAP_PAD }
-        return 1 + candidates.reduce(hasRFC5649 ? 1 : 0) { $0 << 1 | (alternatives.contains($1) ? 1 : 0) }
+        let bits: UInt8 = candidates.reduce(hasRFC5649 ? 1 : 0) {
+            $0 << 1 | (alternatives.contains($1) ? 1 : 0)
+        }
+        return min(bits + 1, 31)
     }
 }
 

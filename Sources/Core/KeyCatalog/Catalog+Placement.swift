@@ -11,11 +11,15 @@ package struct KeyShape: Hashable, Sendable {
     /// HSMs wrap the key only for those that they trust.
     package var isSealed: Bool
     package var proofUse: MechanismUse?
+    /// Its replicas have both CKA_WRAP and CKA_DECRYPT.
+    package var wrapsAndDecrypts: Bool
 
+    /// - Parameter application: The key itself, if it is an application's.
     package init(
-        _ variant: KeyVariant, isImported: Bool, isSealed: Bool = false, proofUse: MechanismUse? = nil
+        _ variant: KeyVariant, isImported: Bool, isSealed: Bool = false, application: ApplicationKey? = nil
     ) {
-        self.proofUse = proofUse
+        proofUse = application?.proofUse
+        wrapsAndDecrypts = application?.wrapsAndDecrypts ?? false
         self.isSealed = isSealed
         self.variant = variant
         self.isImported = isImported
@@ -33,7 +37,7 @@ extension ManagedKey {
     package var shape: KeyShape {
         KeyShape(
             variant, isImported: importedCheckValue != nil && adopted == nil, isSealed: sealing != nil,
-            proofUse: application?.proofUse)
+            application: application)
     }
 }
 
@@ -124,7 +128,7 @@ extension Catalog {
             if shape.isImported, profile(of: name).level == .keeps {
                 causes.append("\(name) cannot import keys (its profile is keeps). ")
             }
-            if let obstacle = proofObstacle(to: shape, on: name) { causes.append("\(name): \(obstacle). ") }
+            if let obstacle = useObstacle(to: shape, on: name) { causes.append("\(name): \(obstacle). ") }
             if lacksWrap(for: shape, name), profile(of: name).allows(.import, shape.variant) {
                 causes.append("\(name) has no mechanism for unwrapping private keys. ")
             }
@@ -158,7 +162,7 @@ extension Catalog {
 
     private func supports(_ shape: KeyShape, _ name: EndpointName) -> Bool {
         undeclaredTwin(of: name) == nil && (!shape.isSealed || sealedDestination(on: name) != nil)
-            && proofObstacle(to: shape, on: name) == nil
+            && useObstacle(to: shape, on: name) == nil
     }
 
     private func imports(_ shape: KeyShape, _ name: EndpointName) -> Bool {

@@ -19,7 +19,7 @@ extension Catalog {
             return key.application?.kind?.needsQualification != true
         }
         let shape = key.shape
-        return profile.holds(shape.variant) && proofObstacle(to: shape, on: name) == nil
+        return profile.holds(shape.variant) && useObstacle(to: shape, on: name) == nil
     }
 
     /// Whether a verified replica is missing that the endpoint could have.
@@ -94,7 +94,7 @@ extension Catalog {
     package func canMake(_ key: ManagedKey, on name: EndpointName) -> Bool {
         if key.isSingleReplica, let kind = key.application?.kind { return generates(kind, on: name) }
         return profile(of: name).allows(.generate, key.variant)
-            && proofObstacle(to: key.shape, on: name) == nil
+            && useObstacle(to: key.shape, on: name) == nil
             && (key.application != nil || canHold(key, on: name))
     }
 

@@ -18,9 +18,10 @@ extension Catalog {
     package func proofChoices(for key: ApplicationKey) -> [ApplicationKey] {
         func lacking(_ key: ApplicationKey) -> Int {
             guard let use = key.proofUse, let variant = KeyVariant(key) else { return 0 }
+            let shape: KeyShape = KeyShape(variant, isImported: false, application: key)
             return presentEndpoints.count { name in
                 guard profile(of: name).allows(.import, variant) else { return false }
-                return !profile(of: name).allows(.use(use), variant)
+                return useObstacle(to: shape, on: name) != nil
                     || endpoints[name]?.mechanisms?.contains { $0.type == use.mechanism } == false
             }
         }

@@ -66,7 +66,7 @@ package struct GenerateApplicationKey: CheckedBody {
 }
 
 extension GenerateApplicationKey {
-    package func key(_ requestID: RequestID) -> ApplicationKey {
+    package func key(_ requestID: RequestID, mayWrapByDefault: Bool = true) -> ApplicationKey {
         let kind = type.kind
         let names = [
             ObjectAttribute(CKA.LABEL, Array(label.utf8)),
@@ -79,6 +79,6 @@ extension GenerateApplicationKey {
         return ApplicationKey(
             mechanism: kind.generation, template: kind.isPair ? template : template + [type.variant.size],
             publicTemplate: kind.isPair ? names + [type.variant.size] : nil
-        ).completed()
+        ).completed(mayWrap: mayWrapByDefault)
     }
 }

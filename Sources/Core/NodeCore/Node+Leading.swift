@@ -62,6 +62,7 @@ extension Node {
         view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
         view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
         view.supportsChosenProofs = supportsChosenProofs
+        view.supportsAddedMAC = allMembersSupport(ApplicationKey.addedMACVersion)
         stepCustody(.continued(view))
     }
 

@@ -31,9 +31,12 @@ extension Directory.Endpoint {
 
     /// Zero means the defaults, which a directory of an earlier version implies.
     var flags: UInt8 {
-        get { (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) | paddingGroup << 2 }
+        get {
+            (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) | (limitsDefaultUses ? 4 : 0) | paddingGroup << 3
+        }
         set {
-            (revealsKeys, combinesKeys, paddingGroup) = (newValue & 1 != 0, newValue & 2 == 0, newValue >> 2)
+            (revealsKeys, combinesKeys) = (newValue & 1 != 0, newValue & 2 == 0)
+            (limitsDefaultUses, paddingGroup) = (newValue & 4 != 0, newValue >> 3)
         }
     }
 

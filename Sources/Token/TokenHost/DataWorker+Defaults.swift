@@ -33,7 +33,15 @@ extension DataWorker {
                 $0.filter { $0.type == CKA.SENSITIVE || $0.value == [0] }
             }
             var tried: [[Template]] = [templates]
-            for additions in [missing, uses, limits] {
+            // Some HSMs refuse a key that wraps and decrypts. The use that the template names is kept.
+            func separated(_ all: [[ObjectAttribute]]) -> [[ObjectAttribute]] {
+                zip(templates, all).map { template, added in
+                    added.filter {
+                        $0 != ObjectAttribute(template[.wrap] == true ? CKA.DECRYPT : CKA.WRAP, true)
+                    }
+                }
+            }
+            for additions in [missing, uses, separated(missing), separated(uses), limits] {
                 let completed: [Template] = zip(templates, additions).map { $0.adding($1) }
                 guard !tried.contains(completed) else { continue }
                 tried.append(completed)

@@ -191,6 +191,9 @@ final class TrialRun {
         try trial("copy a key", .noCopy) {
             try discard(hsm.session.copyObject(key, changing: Template { $0[.label] = Self.label }))
         }
+        try trial("create a key that wraps and decrypts", .noWrapWithDecrypt) {
+            try discard(generate { ($0[.derive], $0[.wrap], $0[.decrypt]) = (false, true, true) })
+        }
         let identity = try hsm.session.randomBytes(16)
         try trial("use a CKA_ID twice", .uniqueID) {
             try hsm.withTemporary(try generate { $0[.id] = identity }) { _ in

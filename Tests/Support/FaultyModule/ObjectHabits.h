@@ -39,7 +39,7 @@ static CK_ATTRIBUTE *adjusted(
     if (template == NULL || *count > MOST_ATTRIBUTES) return template;
     // SoftHSM rejects CKA_TRUSTED from a user, but would leave a token object behind.
     int stores = is_generated && enforces(ALWAYS_TOKEN) && !says(template, *count, CKA_TRUSTED, CK_TRUE);
-    if (!stores && !enforces(OTHER_DEFAULTS)) return template;
+    if (!stores && !enforces(OTHER_DEFAULTS) && !enforces(NO_WRAP_DECRYPT)) return template;
     const CK_ATTRIBUTE *named = attribute_in(template, *count, CKA_CLASS);
     if (named != NULL && named->pValue != NULL && named->ulValueLen == sizeof class) {
         memcpy(&class, named->pValue, sizeof class);
@@ -48,6 +48,10 @@ static CK_ATTRIBUTE *adjusted(
     if (stores) {
         CK_ATTRIBUTE *token = attribute_in(all, *count, CKA_TOKEN) ?: &all[(*count)++];
         *token = (CK_ATTRIBUTE){CKA_TOKEN, &flags[CK_TRUE], 1};
+    }
+    if (enforces(NO_WRAP_DECRYPT) && class == CKO_SECRET_KEY) {
+        CK_ATTRIBUTE denied = {says(all, *count, CKA_WRAP, CK_TRUE) ? CKA_DECRYPT : CKA_WRAP, &flags[CK_FALSE], 1};
+        if (attribute_in(all, *count, denied.type) == NULL) all[(*count)++] = denied;
     }
     if (!enforces(OTHER_DEFAULTS)) return all;
     for (size_t index = 0; index < sizeof other_defaults / sizeof *other_defaults; index++) {

@@ -36,6 +36,7 @@ FOUND_UNDER_RULE = {
     "always-private": ["always-private"],
     "always-modifiable": ["always-modifiable"],
     "no-copy": ["no-copy"],
+    "no-wrap-decrypt": ["no-wrap-decrypt"],
     "no-extractable-token-keys": ["no-extractable-token-keys"],
     "derive-unlisted": ["no-derive"],
     "derive-refused": ["no-derive"],

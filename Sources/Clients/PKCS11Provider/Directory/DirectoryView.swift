@@ -109,6 +109,9 @@ final class DirectoryView: Sendable {
 extension Directory {
     /// What at least one endpoint has.
     var allMechanisms: [MechanismDescription] { offers.isEmpty ? mechanisms : offers.map { $0.mechanism } }
+
+    /// Whether a secret token key whose template names no use may wrap and unwrap.
+    var mayWrapByDefault: Bool { !endpoints.contains { $0.limitsDefaultUses } }
 }
 
 /// Holds the latest view and makes a new one when the epoch has moved.

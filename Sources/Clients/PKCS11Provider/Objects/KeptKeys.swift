@@ -46,7 +46,7 @@ extension Library {
         isCarrierUsable: Bool, _ recipe: ([WireAttribute]) -> Recipe
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
         try mayChangeToken(session, in: view)
-        var key = try Self.key(template)
+        var key = try Self.key(template).completed(mayWrap: view.directory.mayWrapByDefault)
         let own = try openSession(readWrite: true)
         defer { try? closeSession(own) }
         var value = SessionObject(
@@ -75,7 +75,7 @@ extension Library {
         return applicationHandle(of: number)
     }
 
-    /// The key as the catalog is to have it.
+    /// The key as the catalog is to have it, except for the uses that the template omits.
     private static func key(_ template: [WireAttribute]) throws(Refusal) -> ApplicationKey {
         guard let objectClass = template.number(CKA_CLASS), let keyType = template.number(CKA_KEY_TYPE)
         else { throw Refusal(CKR_TEMPLATE_INCOMPLETE) }
@@ -99,7 +99,7 @@ extension Library {
                 key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(bytes)))
             }
         }
-        return key.completed()
+        return key
     }
 
     /// Other objects are created when they are first used, but only a call of its own can reject a wrapped key.
@@ -266,6 +266,7 @@ extension ApplicationKey {
         // The node may choose any proof. Some HSMs refuse a key that wraps and decrypts, and a carrier wraps nothing.
         let decrypts: Bool = proofChoices.contains { $0.provingAttribute == CKA.DECRYPT }
         if decrypts { helping.append(CKA.DECRYPT) }
+        if proofChoices.contains(where: { $0.chosenProof == CKA.SIGN }) { helping.append(CKA.SIGN) }
         let omitsWrap: Bool = decrypts && !template.flag(CKA.DECRYPT)
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
         let asked = (proofChoices.first ?? self).forReplicas.template.filter {

@@ -20,7 +20,7 @@ extension Catalog {
         guard let variant = KeyVariant(key) else { return true }
         return endpointsAble(toHold: key, minimum).count >= min(minimum, presentEndpoints.count)
             && policyObstacle(
-                to: KeyShape(variant, isImported: false, proofUse: key.proofUse), minimum: minimum,
+                to: KeyShape(variant, isImported: false, application: key), minimum: minimum,
                 among: presentEndpoints) == nil
     }
 }

@@ -16,6 +16,7 @@ extension KeyCustody {
         }
         let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
         let uses: [UInt64] = catalog.proofChoices(for: application).compactMap(\.provingAttribute)
+            .filter { supportsAddedMAC || $0 != CKA.SIGN || application.template.flag(CKA.SIGN) }
         guard let use = uses.first(where: { !refused.contains($0) }) else { return false }
         works[key.operation]?.refusedProofs = refused
         works[key.operation]?.failures = [:]

@@ -95,7 +95,7 @@ extension KeyCustody {
             let refusal = policyRefusal(
                 KeyShape(
                     variant, isImported: key.isImported == true,
-                    isSealed: catalog.sealsKeys && key.masterAlgorithm != nil, proofUse: key.proofUse),
+                    isSealed: catalog.sealsKeys && key.masterAlgorithm != nil, application: key),
                 minimum: order.minimumReplicas)
         {
             guard order.generatesAuditKey else { return refusal }

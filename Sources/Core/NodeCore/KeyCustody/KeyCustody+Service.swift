@@ -19,6 +19,7 @@ struct ObservedView: Sendable {
     var supportsCapabilities = false
     /// Every member also stores the key wrap padding, which came with the same version.
     var supportsChosenProofs: Bool = false
+    var supportsAddedMAC: Bool = false
 }
 
 extension ObservedView {

@@ -61,6 +61,7 @@ struct KeyCustody: Sendable {
     var hasOlderMembers = true
     var supportsCapabilities = false
     var supportsChosenProofs: Bool = false
+    var supportsAddedMAC: Bool = false
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -95,7 +96,7 @@ struct KeyCustody: Sendable {
         if hasOlderMembers != view.hasOlderMembers { recovery.examined = nil }
         hasOlderMembers = view.hasOlderMembers
         alternativeProofs.isSupported = view.supportsAlternativeProofs
-        supportsChosenProofs = view.supportsChosenProofs
+        (supportsChosenProofs, supportsAddedMAC) = (view.supportsChosenProofs, view.supportsAddedMAC)
         supportsCapabilities = view.supportsCapabilities
         advanceView(view)
         advanceResults()

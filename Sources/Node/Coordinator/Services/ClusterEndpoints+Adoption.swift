@@ -131,7 +131,7 @@ extension ClusterEndpoints {
             return nil
         case .success(.hsm(.foreignKey(var key, let proof, let isExtractable))):
             let shape = KeyShape(
-                KeyVariant(key) ?? KeyVariant(.aes, size: nil), isImported: false, proofUse: key.proofUse)
+                KeyVariant(key) ?? KeyVariant(.aes, size: nil), isImported: false, application: key)
             let reach =
                 isExtractable
                 ? catalog.spread(of: shape, from: name, among: catalog.presentEndpoints).count

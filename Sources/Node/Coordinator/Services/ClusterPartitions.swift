@@ -170,9 +170,10 @@ struct ClusterPartitions: ServicePart {
         -> InventoryItem
     {
         let catalog = try await currentCatalog()
-        let (partition, key) = (
-            try catalog.partition(named: request.partition ?? Partition.defaultName), request.key(requestID)
-        )
+        let partition = try catalog.partition(named: request.partition ?? Partition.defaultName)
+        let key: ApplicationKey = request.key(
+            requestID,
+            mayWrapByDefault: catalog.defaultUsesIncludeWrapping(minimum: configuration.replicas.minimum))
         let earlier = catalog.key(ofRequest: requestID)?.application
         guard !requestID.isReserved,
             earlier.map({ $0.template == key.template && $0.publicTemplate == key.publicTemplate }) ?? true

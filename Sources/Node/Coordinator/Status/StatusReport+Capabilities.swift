@@ -38,7 +38,7 @@ extension StatusReport {
         }
         for (variant, keys) in groups.sorted(by: { $0.key.name < $1.key.name }) {
             let cause: String =
-                profile.obstacle(to: .import, variant) ?? node.catalog.proofObstacle(
+                profile.obstacle(to: .import, variant) ?? node.catalog.useObstacle(
                     to: keys[0].shape, on: name) ?? "it has no wrapping mechanism in common with a source"
             list.add(
                 .keysUnsupported, .info,

@@ -356,3 +356,24 @@ def test_later_keys_do_not_follow_a_key_that_only_the_added_hsm_generates(cluste
     held = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), {"ENCRYPT": True}, Words())
     check_macs_of_generated_keys(cms, count=5)
     assert outcome(cms.use, "Encrypt", "DES3_ECB", held) == "OK"
+
+
+@pytest.mark.short
+@hsms(TWO)
+def test_session_keys_are_not_drawn_to_an_hsm_that_fails_to_wrap(cluster):
+    cms = connect_with_storage_key(cluster, TWO)
+    wrapping = cms.import_key("wrapping", BLOCK, WRAP=True)
+    # A new kind of template has never been packaged, so the token host takes the error for a refusal.
+    template = AES | {"VALUE_LEN": 24, "ENCRYPT": True, "EXTRACTABLE": True, "SENSITIVE": False}
+    cluster.order("hsm-b", "C_WrapKey 0x6")
+    cluster.order("hsm-a", "C_GenerateKey 0x32")
+    stuck = cms("C_GenerateKey", KEY_GENERATION, template, Words())
+    cluster.order("hsm-a")
+    assert outcome(cms.wrap, wrapping, stuck) != "OK"
+
+    def wraps():
+        key = cms("C_GenerateKey", KEY_GENERATION, template, Words())
+        return outcome(cms.wrap, wrapping, key) == "OK"
+
+    wait_for("hsm-a to serve again", wraps)
+    assert all(wraps() for _ in range(10))

@@ -22,8 +22,8 @@ struct GenerationHistory {
     var wait: (until: Instant, hosts: [String])?
     /// The mechanisms that have had a key with a package since their last wait began.
     var packagedMechanisms: Set<UInt64> = []
-    /// For each mechanism, the makes of HSM whose latest key had no package. A key with a package clears its entry.
-    var unpackagingMakes: [UInt64: Set<UInt64>] = [:]
+    /// What the HSMs have done with the keys of each mechanism.
+    var packaging: [UInt64: PackagingHistory] = [:]
 
     /// The token hosts that have lacked a capability for a key without a package. Cleared with the last such key.
     var limitedHosts: Set<String> = []
@@ -140,12 +140,16 @@ extension Library {
         return best
     }
 
-    /// The routes to the makes whose latest such key had a package, or that have not generated one yet.
+    /// The routes to the HSMs whose latest such key had a package, or that have not generated one yet.
     private func packagingRoutes(for call: ProviderCall) -> EndpointSet {
-        let mechanism: UInt64? = call.mechanism?.mechanism.type
-        let unpackaging: Set<UInt64> =
-            generations.withLock { history in mechanism.flatMap { history.unpackagingMakes[$0] } } ?? []
-        return call.eligibleRoutes.subset { !unpackaging.contains(call.view.table.make(of: $0)) }
+        guard let mechanism = call.mechanism?.mechanism,
+            let history = generations.withLock({ $0.packaging[mechanism.type] })
+        else { return call.eligibleRoutes }
+        let now: Instant = clock.now()
+        return call.eligibleRoutes.subset {
+            history.mayPackage(
+                call.view.table.endpoint(of: $0), isCostly: mechanism.searchesForPrimes, at: now)
+        }
     }
 
     /// The routes that may package such a key. The key has to reach the oldest make, or adding an HSM could break a
@@ -177,16 +181,12 @@ extension Library {
                 }
                 isPackaged = true
             }
-            let (mechanism, make): (UInt64, UInt64) = (
-                generation.mechanism.type, call.view.table.make(of: done.route)
-            )
+            let (mechanism, now): (UInt64, Instant) = (generation.mechanism.type, clock.now())
+            let hsm: Directory.Endpoint = call.view.table.endpoint(of: done.route)
             generations.withLock { history in
-                history.unpackagingMakes[mechanism]?.remove(make)
-                if isPackaged {
-                    history.packagedMechanisms.insert(mechanism)
-                } else {
-                    history.unpackagingMakes[mechanism, default: []].insert(make)
-                }
+                history.packaging[mechanism, default: PackagingHistory()].note(
+                    hsm, isPackaged: isPackaged, at: now)
+                if isPackaged { history.packagedMechanisms.insert(mechanism) }
             }
             return (made, done.route, isPackaged)
         } catch {

@@ -9,6 +9,10 @@ extension DataWorker {
     func unwrap(_ operation: OperationWire.Operation, session: UInt64, _ client: DataClient) throws
         -> OperationReply.Body
     {
+        guard !operation.truncatesWrappedKey else {
+            throw DataRefusal(
+                .wrappedKeyLengthRange, "the wrapped key is longer than CKA_VALUE_LEN")
+        }
         guard case .unwrap(let key, let mechanism, let wrapped, let requested) = operation,
             let packed = try unwrapTemplate(of: key, client)
         else { return try make(operation, session: session, client) }
@@ -40,5 +44,18 @@ extension DataWorker {
             try rules(ofKey: identifier, for: client)?.value(CKA.UNWRAP_TEMPLATE)
         case .hostObject: try ownObject(key, client).owned.unwrapTemplate
         }
+    }
+}
+
+extension OperationWire.Operation {
+    /// NSS would return the beginning of the key, which is another key and reveals the original byte by byte.
+    fileprivate var truncatesWrappedKey: Bool {
+        guard case .unwrap(_, let mechanism, let wrapped, let template) = self,
+            [CKM.AES_KEY_WRAP, CKM.AES_KEY_WRAP_PAD, CKM.AES_KEY_WRAP_KWP].contains(mechanism.type),
+            let length = template.flattened.number(CKA.VALUE_LEN), length > 0
+        else { return false }
+        // These formats add one block of 8 bytes, and pad with less than another. PKCS #7 pads with up to a whole one.
+        let overhead: Int = mechanism.type == CKM.AES_KEY_WRAP_PAD ? 16 : 15
+        return Int(clamping: length) < wrapped.count - overhead
     }
 }

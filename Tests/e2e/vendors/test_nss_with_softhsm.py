@@ -3,7 +3,7 @@
 import pytest
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, utils
-from cryptography.hazmat.primitives.keywrap import aes_key_wrap_with_padding
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap, aes_key_wrap_with_padding
 
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
@@ -123,6 +123,21 @@ def test_key_that_cannot_reach_the_usual_hsms_wraps_with_the_padding_of_its_own(
             copy = session("C_UnwrapKey", PADDED, wrapping, wrapped, AES | {"ENCRYPT": True}, Words())
             assert session.encrypt(copy) == software_encrypt(BLOCK)
             assert outcome(session, "C_UnwrapKey", PADDED, wrapping, bytes(32), AES, Words()) == "WRAPPED_KEY_INVALID"
+
+
+@NSS
+def test_unwrapped_key_is_not_truncated(cluster):
+    with cluster.application() as session:
+        wrapping = session.create("wrapping", **AES, VALUE=BLOCK, UNWRAP=True)
+
+        def unwrap(length, is_stored):
+            template = AES | {"TOKEN": is_stored, "ENCRYPT": True, "VALUE_LEN": length}
+            wrapped = aes_key_wrap(BLOCK, DIGEST)
+            return session("C_UnwrapKey", Mechanism("AES_KEY_WRAP"), wrapping, wrapped, template, Words())
+
+        for is_stored in False, True:
+            assert session.encrypt(unwrap(32, is_stored)) == software_encrypt(DIGEST)
+            assert [outcome(unwrap, length, is_stored) for length in (16, 24)] == ["WRAPPED_KEY_LEN_RANGE"] * 2
 
 
 @NSS

@@ -67,20 +67,22 @@ extension TokenOperator {
         }
         var unwrapped = packaging
         unwrapped.destinations = []
-        var packaged = try package(object, kind, unwrapped)
+        var packaged = try package(object, kind, unwrapped, value: value)
         packaged.packages = try packaging.destinations.map {
             try wrapInSoftware(value, isPair: kind.isPair, for: $0)
         }
         return packaged
     }
 
+    /// - Parameter value: The key's value, if the application has supplied it.
     func package(
-        _ object: ObjectHandle, _ kind: ApplicationKey.Kind, _ packaging: ObjectPackaging
+        _ object: ObjectHandle, _ kind: ApplicationKey.Kind, _ packaging: ObjectPackaging,
+        value: SecretValue? = nil
     ) throws -> PackagedObject {
         let key = packaging.key
         if let algorithm = key.masterAlgorithm {
             return PackagedObject(
-                proof: try proof(of: object, algorithm, challenge: packaging.challenge),
+                proof: try masterProof(of: object, algorithm, value: value, challenge: packaging.challenge),
                 attributes: [ObjectAttribute(CKA.VALUE_LEN, number: UInt64(algorithm.keyBytes))],
                 packages: try packaging.destinations.map {
                     try checked(wrap(object, for: $0), bytes: algorithm.keyBytes)
@@ -99,6 +101,27 @@ extension TokenOperator {
         return PackagedObject(
             proof: try pairProof(object, kind, key, attributes, packaging.challenge), attributes: attributes,
             packages: try packages(of: object, key, for: packaging.destinations))
+    }
+
+    /// A master key needs a check value, which an HSM that neither encrypts with it nor reveals derived keys may lack.
+    private func masterProof(
+        of object: ObjectHandle, _ algorithm: KeyAlgorithm, value: SecretValue?, challenge: [UInt8]
+    ) throws -> KeyProof {
+        var proof: KeyProof = try proof(of: object, algorithm, challenge: challenge)
+        guard proof.keyCheckValue.isEmpty else { return proof }
+        guard var bytes = value?.bytes() else {
+            throw EndpointFailure(
+                .keyNotExtractable,
+                detail:
+                    "the HSM can neither compute nor report the check value of this master key; unwrap it on "
+                    + "the HSM, and run 'hsmcluster master-keys adopt' with its check value")
+        }
+        defer { bytes.wipe() }
+        let zeros: [UInt8] = [UInt8](repeating: 0, count: algorithm.blockBytes)
+        var block: [UInt8] = try SoftwareVault.encrypt(zeros, under: bytes, algorithm)
+        defer { block.wipe() }
+        proof.keyCheckValue = Hex.encode(Array(block.prefix(Self.checkValueBytes))).uppercased()
+        return proof
     }
 
     /// A private key for each destination. One that has no key wrap in common with this token gets it from another one

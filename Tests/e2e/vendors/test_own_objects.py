@@ -175,6 +175,20 @@ def test_triple_des_master_key_is_adopted_where_it_only_derives(cluster):
     assert cms.use("Decrypt", "DES3_ECB", cms.key("CMS MK 4099"), DES_CIPHERTEXT) == DES_PLAINTEXT
 
 
+@hsms(dict.fromkeys(TWO, "luna-fips no-des-encrypt"))
+def test_triple_des_master_key_is_imported_where_no_hsm_computes_its_check_value(cluster):
+    cms, template = connect(cluster), TRIPLE_DES | only("DERIVE", "DECRYPT")
+    key = cms.create("CMS MK 10", **template, VALUE=DES_KEY)
+    assert cms.get(key, "CHECK_VALUE").hex() == "4eba73"
+    assert cms.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == DES_PLAINTEXT
+    assert cluster.holders("CMS MK 10") == list(TWO)
+    unwrapping, wrapped = cms.import_key("wrapping", BLOCK, UNWRAP=True), aes_key_wrap(BLOCK, DES_KEY[::-1])
+    template |= {"LABEL": b"CMS MK 11"}
+    code = outcome(cms, "C_UnwrapKey", Mechanism("AES_KEY_WRAP"), unwrapping, wrapped, template, Words())
+    assert code == "KEY_UNEXTRACTABLE"
+    assert "run 'hsmcluster master-keys adopt' with its check value" in cluster.read("node-1/log")
+
+
 @pytest.mark.parametrize(
     ("key_type", "flags"),
     [
@@ -255,6 +269,7 @@ def test_unwrapped_value_of_the_wrong_length_is_invalid(cluster):
         pytest.param(
             ["SIGN WRAP UNWRAP", "WRAP UNWRAP"], marks=hsms(dict.fromkeys(TWO, "no-wrap-decrypt")), id="encryption"
         ),
+        pytest.param(["WRAP UNWRAP"], marks=hsms(dict.fromkeys(TWO, "no-wrap-decrypt no-des-encrypt")), id="cmac"),
     ],
 )
 def test_key_is_verified_with_a_use_that_it_lacks(cluster, uses):

@@ -106,16 +106,15 @@ final class DirectoryPublisher: @unchecked Sendable {
         let now = Inputs(node)
         guard now != inputs else { return }
         inputs = now
-        var directory = Self.directory(configuration, node)
+        // Applications hear nothing of an endpoint that is only tried out.
+        let names = node.allEndpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
+        let padding = node.catalog.keyWrapPaddingSplit(of: names) { node.mechanisms(of: $0) }
+        var directory = Self.directory(configuration, node, endpoints: names, padding: padding)
         directory.topology = now.topology
         directory.topology?.lineage = lineage
         directory.slots = now.partitions.slots(cluster: configuration.cluster)
-        let names: [String] = directory.endpoints.map(\.name)
         var changes = tracker.changes(
-            in: node.catalog, endpoints: names,
-            padding: node.catalog.keyWrapPaddingSplit(of: names.map { EndpointName($0) }) {
-                node.mechanisms(of: $0)
-            })
+            in: node.catalog, endpoints: directory.endpoints.map(\.name), padding: padding)
         if let previous {
             directory.restoreCatalogState(from: previous)
             changes.entries = Dictionary(directory.keys.map { ($0.number, $0) }) { first, _ in first }
@@ -230,9 +229,10 @@ extension DirectoryPublisher {
     private static let labelBytes = 32
 
     /// The directory as it follows from the catalog and this node's tokens; without keys, and with the epoch 0.
-    static func directory(_ configuration: NodeConfiguration, _ node: Node) -> Directory {
-        // Applications hear nothing of an endpoint that is only tried out.
-        let names = node.allEndpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
+    static func directory(
+        _ configuration: NodeConfiguration, _ node: Node, endpoints names: [EndpointName],
+        padding: KeyWrapPaddingSplit
+    ) -> Directory {
         // An endpoint that only other nodes' files describe has the default weight and priority here.
         let known =
             ServedConfiguration(configuration, node.servedEndpoints).endpoints + configuration.endpoints
@@ -244,7 +244,6 @@ extension DirectoryPublisher {
         }
 
         let inService = Set(node.catalog.endpointsInService)
-        let padding = node.catalog.keyWrapPaddingSplit(of: names) { node.mechanisms(of: $0) }
         let offered = MechanismOffers(
             endpoints: names.map {
                 MechanismOffers.Endpoint(

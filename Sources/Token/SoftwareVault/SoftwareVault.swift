@@ -285,7 +285,7 @@ package final class SoftwareVault: Sendable {
         return try Cipher.encrypt(zeros, under: key, algorithm)
     }
 
-    private static func checkValue(of key: [UInt8], _ algorithm: KeyAlgorithm) throws -> String {
+    package static func checkValue(of key: [UInt8], _ algorithm: KeyAlgorithm) throws -> String {
         leading(try zeroBlock(under: key, algorithm))
     }
 

@@ -117,10 +117,7 @@ extension TokenOperator {
                     + "the HSM, and run 'hsmcluster master-keys adopt' with its check value")
         }
         defer { bytes.wipe() }
-        let zeros: [UInt8] = [UInt8](repeating: 0, count: algorithm.blockBytes)
-        var block: [UInt8] = try SoftwareVault.encrypt(zeros, under: bytes, algorithm)
-        defer { block.wipe() }
-        proof.keyCheckValue = Hex.encode(Array(block.prefix(Self.checkValueBytes))).uppercased()
+        proof.keyCheckValue = try SoftwareVault.checkValue(of: bytes, algorithm)
         return proof
     }
 

@@ -264,12 +264,13 @@ extension ApplicationKey {
             helping = KeyLabel.names(template) ? [CKA.ENCRYPT, CKA.DERIVE] : [CKA.ENCRYPT]
         }
         // The node may choose any proof. Some HSMs refuse a key that wraps and decrypts, and a carrier wraps nothing.
-        let decrypts: Bool = proofChoices.contains { $0.provingAttribute == CKA.DECRYPT }
+        let choices: [ApplicationKey] = proofChoices
+        let decrypts: Bool = choices.contains { $0.provingAttribute == CKA.DECRYPT }
         if decrypts { helping.append(CKA.DECRYPT) }
-        if proofChoices.contains(where: { $0.chosenProof == CKA.SIGN }) { helping.append(CKA.SIGN) }
+        if choices.contains(where: { $0.chosenProof == CKA.SIGN }) { helping.append(CKA.SIGN) }
         let omitsWrap: Bool = decrypts && !template.flag(CKA.DECRYPT)
         let uses = (kind?.uses ?? []) + (kind?.isPair == true ? [CKA.SIGN_RECOVER] : [])
-        let asked = (proofChoices.first ?? self).forReplicas.template.filter {
+        let asked = (choices.first ?? self).forReplicas.template.filter {
             uses.contains($0.type) && !helping.contains($0.type)
         }
         .map { WireAttribute($0.type, bytes: omitsWrap && $0.type == CKA.WRAP ? boolByte(false) : $0.value) }

@@ -59,10 +59,7 @@ extension Node {
         establishIdentity()
         var view = ObservedView(gossip, of: settings.id)
         view.hasOlderMembers = !members(olderThan: KeyEscrow.sourcesVersion).isEmpty
-        view.supportsAlternativeProofs = allMembersSupport(AlternativeProof.version)
-        view.supportsCapabilities = allMembersSupport(KeyCapabilities.version)
-        view.supportsChosenProofs = supportsChosenProofs
-        view.supportsAddedMAC = allMembersSupport(ApplicationKey.addedMACVersion)
+        view.commonVersion = commonVersion
         stepCustody(.continued(view))
     }
 

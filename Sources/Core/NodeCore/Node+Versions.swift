@@ -15,13 +15,13 @@ extension Node {
         }
     }
 
-    /// Whether every member has announced this version. Work that can wait need not risk stopping an old node.
-    func allMembersSupport(_ version: UInt64) -> Bool {
-        log.configuration.members.allSatisfy { gossip.commandVersion(of: $0) ?? 0 >= version }
+    /// The highest version that every member has announced. Work that can wait need not risk stopping an old node.
+    package var commonVersion: UInt64 {
+        log.configuration.members.reduce(.max) { min($0, gossip.commandVersion(of: $1) ?? 0) }
     }
 
     /// Whether a new key may have an `ApplicationKey.chosenProof`.
-    package var supportsChosenProofs: Bool { allMembersSupport(ApplicationKey.proofVersion) }
+    package var supportsChosenProofs: Bool { commonVersion >= ApplicationKey.proofVersion }
 
     /// A command was not proposed.
     mutating func heldBack(_ purpose: Purpose, by outdated: [NodeID]) {

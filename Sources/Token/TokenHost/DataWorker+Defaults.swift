@@ -41,8 +41,11 @@ extension DataWorker {
                     }
                 }
             }
-            for additions in [missing, uses, separated(missing), separated(uses), limits] {
-                let completed: [Template] = zip(templates, additions).map { $0.adding($1) }
+            for (additions, separates) in [
+                (missing, false), (uses, false), (missing, true), (uses, true), (limits, false),
+            ] {
+                let completed: [Template] = zip(templates, separates ? separated(additions) : additions)
+                    .map { $0.adding($1) }
                 guard !tried.contains(completed) else { continue }
                 tried.append(completed)
                 do {

@@ -11,11 +11,17 @@ struct PackagingHistory {
     /// When each HSM has last returned a key without a package. A key with a package clears its entry.
     private var failures: [String: (make: UInt64, time: Instant)] = [:]
     private var packagingMakes: Set<UInt64> = []
+    private var hasPackagedSinceWait: Bool = false
 
     mutating func note(_ hsm: Directory.Endpoint, isPackaged: Bool, at now: Instant) {
         failures[hsm.name] = isPackaged ? nil : (hsm.make, now)
-        if isPackaged { packagingMakes.insert(hsm.make) }
+        guard isPackaged else { return }
+        packagingMakes.insert(hsm.make)
+        hasPackagedSinceWait = true
     }
+
+    /// Returns whether a key has had a package since the last wait for one began.
+    mutating func beginWait() -> Bool { exchange(&hasPackagedSinceWait, with: false) }
 
     /// - Parameter isCostly: A key takes so long to generate that one HSM has to speak for its make.
     func mayPackage(_ hsm: Directory.Endpoint, isCostly: Bool, at now: Instant) -> Bool {

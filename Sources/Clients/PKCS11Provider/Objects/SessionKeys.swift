@@ -18,10 +18,8 @@ struct GenerationHistory {
     private var unpackaged: [UnpackagedKey] = []
     private var sweepAt = 0
     /// When the application stops waiting for an HSM that can package its keys. It waits again after the HSMs have
-    /// changed, because a new one may make the storage key possible, and for a mechanism in `packagedMechanisms`.
+    /// changed, because a new one may make the storage key possible, and after a key with a package.
     var wait: (until: Instant, hosts: [String])?
-    /// The mechanisms that have had a key with a package since their last wait began.
-    var packagedMechanisms: Set<UInt64> = []
     /// What the HSMs have done with the keys of each mechanism.
     var packaging: [UInt64: PackagingHistory] = [:]
 
@@ -186,7 +184,6 @@ extension Library {
             generations.withLock { history in
                 history.packaging[mechanism, default: PackagingHistory()].note(
                     hsm, isPackaged: isPackaged, at: now)
-                if isPackaged { history.packagedMechanisms.insert(mechanism) }
             }
             return (made, done.route, isPackaged)
         } catch {
@@ -221,7 +218,7 @@ extension Library {
         let end: Instant = generations.withLock { history in
             var end: Instant = now + Self.packagePatience
             if let wait = history.wait, wait.hosts == hosts { end = wait.until }
-            if history.packagedMechanisms.remove(mechanism) != nil {
+            if history.packaging[mechanism]?.beginWait() == true {
                 end = max(end, now + Self.renewedPatience)
             }
             history.wait = (end, hosts)

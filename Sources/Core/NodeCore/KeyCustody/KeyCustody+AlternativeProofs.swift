@@ -23,8 +23,6 @@ struct AlternativeProofWork: Sendable {
         var forbidden: [AlternativeProof.Function] = []
     }
 
-    /// As in the latest `ObservedView`.
-    var isSupported: Bool = false
     /// When each key that lacks a proof is due.
     private var queue: [OperationID: Instant] = [:]
     /// No key is due earlier, so the queue needs no search until then.
@@ -81,7 +79,7 @@ extension KeyCustody {
     }
 
     mutating func advanceAlternativeProofs() {
-        guard alternativeProofs.isSupported, alternativeProofs.rounds.isEmpty,
+        guard commonVersion >= AlternativeProof.version, alternativeProofs.rounds.isEmpty,
             let operation = alternativeProofs.dequeue(at: moment.now)
         else { return }
         if let key = catalog.keys[operation], key.state == .usable { requestAlternativeProofs(of: key) }
@@ -89,7 +87,7 @@ extension KeyCustody {
 
     /// Starts the first round for a pending key, and returns whether that is still in progress.
     mutating func awaitAlternativeProofs(of key: ManagedKey) -> Bool {
-        guard alternativeProofs.isSupported, let identity = key.generated?.identity,
+        guard commonVersion >= AlternativeProof.version, let identity = key.generated?.identity,
             alternativeProofs.histories[identity] == nil
         else { return false }
         if alternativeProofs.rounds[identity] == nil { requestAlternativeProofs(of: key) }

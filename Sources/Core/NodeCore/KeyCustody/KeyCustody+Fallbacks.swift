@@ -15,8 +15,9 @@ extension KeyCustody {
             return false
         }
         let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
+        let mayMAC: Bool = commonVersion >= ApplicationKey.addedMACVersion || application.template.flag(CKA.SIGN)
         let uses: [UInt64] = catalog.proofChoices(for: application).compactMap(\.provingAttribute)
-            .filter { supportsAddedMAC || $0 != CKA.SIGN || application.template.flag(CKA.SIGN) }
+            .filter { mayMAC || $0 != CKA.SIGN }
         guard let use = uses.first(where: { !refused.contains($0) }) else { return false }
         works[key.operation]?.refusedProofs = refused
         works[key.operation]?.failures = [:]

@@ -14,12 +14,8 @@ struct ObservedView: Sendable {
     var observations: [EndpointObservation]
     /// Some member can neither repair a replica nor record the source of a wrapped copy.
     var hasOlderMembers = false
-    /// Every member is known to store them.
-    var supportsAlternativeProofs = false
-    var supportsCapabilities = false
-    /// Every member also stores the key wrap padding, which came with the same version.
-    var supportsChosenProofs: Bool = false
-    var supportsAddedMAC: Bool = false
+    /// `Node.commonVersion`.
+    var commonVersion: UInt64 = 0
 }
 
 extension ObservedView {
@@ -42,7 +38,7 @@ extension KeyCustody {
             if endpoint.withdrawal == .trial { expireTrial(of: name) }
         }
         for name in trials.keys where catalog.endpoints[name]?.withdrawal != .trial { trials[name] = nil }
-        if view.supportsChosenProofs, let padding = catalog.unrecordedKeyWrapPadding {
+        if commonVersion >= PaddingEvidence.version, let padding = catalog.unrecordedKeyWrapPadding {
             proposeUpkeep("padding", .hsm(.recordKeyWrapPadding(padding)))
         }
     }

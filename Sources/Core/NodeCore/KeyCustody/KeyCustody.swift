@@ -59,9 +59,10 @@ struct KeyCustody: Sendable {
     var alternativeProofs = AlternativeProofWork()
     /// As in the latest `ObservedView`.
     var hasOlderMembers = true
-    var supportsCapabilities = false
-    var supportsChosenProofs: Bool = false
-    var supportsAddedMAC: Bool = false
+    var commonVersion: UInt64 = 0
+
+    var supportsCapabilities: Bool { commonVersion >= KeyCapabilities.version }
+    var supportsChosenProofs: Bool { commonVersion >= ApplicationKey.proofVersion }
 
     init(term: Term, settings: NodeSettings, at moment: Moment) {
         self.term = term
@@ -94,10 +95,7 @@ struct KeyCustody: Sendable {
     private mutating func advance(_ view: ObservedView) {
         isDirty = false
         if hasOlderMembers != view.hasOlderMembers { recovery.examined = nil }
-        hasOlderMembers = view.hasOlderMembers
-        alternativeProofs.isSupported = view.supportsAlternativeProofs
-        (supportsChosenProofs, supportsAddedMAC) = (view.supportsChosenProofs, view.supportsAddedMAC)
-        supportsCapabilities = view.supportsCapabilities
+        (hasOlderMembers, commonVersion) = (view.hasOlderMembers, view.commonVersion)
         advanceView(view)
         advanceResults()
         advanceReplicaChecks()

@@ -160,8 +160,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
 
     /// The same key with its permissions written down: when the application names none, the usual ones of its kind;
     /// when it names some, the others are denied.
-    /// - Parameter mayWrap: Whether the usual permissions of a secret key include wrapping and unwrapping.
-    package func completed(mayWrap: Bool = true) -> ApplicationKey {
+    package func completed(within limits: DefaultUseLimits = DefaultUseLimits()) -> ApplicationKey {
         guard let kind else { return self }
         func complete(_ template: [ObjectAttribute], _ usual: [UInt64], of all: [UInt64]) -> [ObjectAttribute]
         {
@@ -180,6 +179,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
         case .secret(let secret):
             let diversifying = [CKA.ENCRYPT, CKA.SIGN, CKA.VERIFY, CKA.DERIVE]
             let isMasterKey = kind.isBlockCipher && KeyLabel.names(template)
+            let mayWrap: Bool = !limits.includes(self)
             let usual: [UInt64] = secret.defaultUses.filter { mayWrap || $0 != CKA.WRAP && $0 != CKA.UNWRAP }
             key.template = complete(template, isMasterKey ? diversifying : usual, of: secret.uses)
         }

@@ -34,6 +34,10 @@ extension EndpointProfile {
         return keys?.refusal(of: capability, variant).map { .refusal($0.reason) }
     }
 
+    package func hasUntriedUses(of variant: KeyVariant) -> Bool {
+        keys?.entry(for: variant).map { $0.hasUntriedUses == true } ?? true
+    }
+
     /// The limitation in words.
     package func obstacle(to capability: Capability, _ variant: KeyVariant) -> String? {
         switch limitation(of: capability, variant) {

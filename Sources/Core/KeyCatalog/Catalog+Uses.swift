@@ -18,10 +18,19 @@ extension Catalog {
         return "it refuses keys that both wrap and decrypt (\(HSMRestriction.noWrapWithDecrypt.rawValue))"
     }
 
-    /// Whether a secret key whose template names no use may wrap and unwrap. It could not have `minimum` replicas then
-    /// if too many HSMs refuse keys that wrap and decrypt.
-    package func defaultUsesIncludeWrapping(minimum: Int) -> Bool {
-        let names: [EndpointName] = presentEndpoints
-        return names.count { !profile(of: $0).has(.noWrapWithDecrypt) } >= min(max(minimum, 1), names.count)
+    /// The keys that need an HSM which refuses keys that wrap and decrypt for one of their `minimum` replicas.
+    package func defaultUseLimits(minimum: Int) -> DefaultUseLimits {
+        // An HSM that is still receiving its keys could not take the replica.
+        let serving: [EndpointName] = presentEndpoints.filter { endpoints[$0]?.wasInService == true }
+        let names: [EndpointName] = serving.count < max(minimum, 1) ? presentEndpoints : serving
+        guard names.contains(where: { profile(of: $0).has(.noWrapWithDecrypt) }) else {
+            return DefaultUseLimits()
+        }
+        return DefaultUseLimits { variant, isImported in
+            var shape: KeyShape = KeyShape(variant, isImported: isImported)
+            let wanted: Int = min(max(minimum, 1), widestReach(of: shape, among: names).count)
+            shape.wrapsAndDecrypts = true
+            return widestReach(of: shape, among: names).count < wanted
+        }
     }
 }

@@ -66,7 +66,9 @@ package struct GenerateApplicationKey: CheckedBody {
 }
 
 extension GenerateApplicationKey {
-    package func key(_ requestID: RequestID, mayWrapByDefault: Bool = true) -> ApplicationKey {
+    package func key(_ requestID: RequestID, within limits: DefaultUseLimits = DefaultUseLimits())
+        -> ApplicationKey
+    {
         let kind = type.kind
         let names = [
             ObjectAttribute(CKA.LABEL, Array(label.utf8)),
@@ -79,6 +81,6 @@ extension GenerateApplicationKey {
         return ApplicationKey(
             mechanism: kind.generation, template: kind.isPair ? template : template + [type.variant.size],
             publicTemplate: kind.isPair ? names + [type.variant.size] : nil
-        ).completed(mayWrap: mayWrapByDefault)
+        ).completed(within: limits)
     }
 }

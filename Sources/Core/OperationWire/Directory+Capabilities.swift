@@ -32,11 +32,12 @@ extension Directory.Endpoint {
     /// Zero means the defaults, which a directory of an earlier version implies.
     var flags: UInt8 {
         get {
-            (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) | (limitsDefaultUses ? 4 : 0) | paddingGroup << 3
+            (revealsKeys ? 1 : 0) | (combinesKeys ? 0 : 2) | (defaultUseLimits.includesUsualKey ? 4 : 0)
+                | paddingGroup << 3
         }
         set {
             (revealsKeys, combinesKeys) = (newValue & 1 != 0, newValue & 2 == 0)
-            (limitsDefaultUses, paddingGroup) = (newValue & 4 != 0, newValue >> 3)
+            (defaultUseLimits, paddingGroup) = (newValue & 4 != 0 ? .all : DefaultUseLimits(), newValue >> 3)
         }
     }
 
@@ -83,7 +84,7 @@ extension [Directory.Endpoint] {
                 alike.allSatisfy({ records[$0].profile.policies ?? [] == model.policies ?? [] })
             else { continue }
             for entry in alike.flatMap({ measured[$0].capabilities })
-            where profile.keys?.entry(for: entry.variant).map({ $0.hasUntriedUses == true }) != false
+            where profile.hasUntriedUses(of: entry.variant)
                 && self[position].capabilities.entry(for: entry.variant) == nil
             {
                 self[position].capabilities.append(entry)

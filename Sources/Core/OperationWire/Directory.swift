@@ -92,8 +92,8 @@ package struct Directory: Hashable, Sendable {
         package var combinesKeys: Bool = true
         /// Equal for HSMs that pad CKM_AES_KEY_WRAP_PAD alike, and less than 32. 0 if the HSM lacks the mechanism.
         package var paddingGroup: UInt8 = 0
-        /// New token keys need it for a replica, and it refuses keys that wrap and decrypt.
-        package var limitsDefaultUses: Bool = false
+        /// Those of the cluster if it refuses keys that wrap and decrypt.
+        package var defaultUseLimits: DefaultUseLimits = DefaultUseLimits()
         /// Nil if unknown.
         package var parity: ParityConvention?
         /// The uses that it has refused in trials.

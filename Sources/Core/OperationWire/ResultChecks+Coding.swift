@@ -36,6 +36,10 @@ extension Directory.Key {
         if endpoints.contains(where: { $0.flags != 0 }) {
             carried.append(ObjectAttribute(CKA.EXTRACTABLE, endpoints.map { $0.flags }))
         }
+        let limits: [UInt16] = endpoints.map { $0.defaultUseLimits.rawValue }
+        if limits.contains(where: { $0 != 0 }) {
+            carried.append(ObjectAttribute(CKA.WRAP, limits.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }))
+        }
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
             length: 0, flags: [.isPrivate],
@@ -48,6 +52,11 @@ extension Directory.Key {
         }
         let flags: [UInt8] = attributes.first { $0.type == CKA.EXTRACTABLE }?.value ?? []
         for (position, byte) in zip(endpoints.indices, flags) { endpoints[position].flags = byte }
+        let limits: [UInt8] = attributes.first { $0.type == CKA.WRAP }?.value ?? []
+        for position in endpoints.indices.prefix(limits.count / 2) {
+            endpoints[position].defaultUseLimits.rawValue =
+                UInt16(limits[2 * position]) << 8 | UInt16(limits[2 * position + 1])
+        }
         guard let bytes = attributes.first(where: { $0.type == CKA.VALUE })?.value else { return }
         let indexes: [UInt64] = try decodeBytes(bytes) { raw throws(WireError) in
             var (reader, indexes): (ByteReader, [UInt64]) = (ByteReader(raw), [])

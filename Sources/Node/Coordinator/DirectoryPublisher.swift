@@ -287,10 +287,11 @@ extension DirectoryPublisher {
             offers: offers(
                 endpoints.map { listed(by: $0.name) ?? (inService.contains($0.name) ? nil : []) }),
             keys: [])
-        let mayWrap: Bool = node.catalog.defaultUsesIncludeWrapping(minimum: configuration.replicas.minimum)
+        let limits: DefaultUseLimits = node.catalog.defaultUseLimits(minimum: configuration.replicas.minimum)
         for (position, name) in names.enumerated() {
-            directory.endpoints[position].limitsDefaultUses =
-                !mayWrap && node.catalog.profile(of: name).has(.noWrapWithDecrypt)
+            if node.catalog.profile(of: name).has(.noWrapWithDecrypt) {
+                directory.endpoints[position].defaultUseLimits = limits
+            }
             directory.endpoints[position].setCapabilities(
                 node.catalog.profile(of: name), rank: node.catalog.endpoints[name]?.templateDefaults?.rank,
                 sharesWraps: node.catalog.sharesWrapsWithExporters(name))

@@ -3,9 +3,9 @@
 import pytest
 
 from e2e.support.commands import wait_for
-from e2e.support.cryptoki import Words
+from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, KEY_GENERATION, outcome, software_encrypt
-from e2e.vendors.cms import BLOCK, connect
+from e2e.vendors.cms import BLOCK, attempt, connect
 from e2e.vendors.test_capabilities import causes
 from e2e.vendors.test_policies import THREE, TWO, hsms
 
@@ -38,3 +38,21 @@ def test_third_hsm_changes_no_default_and_is_said_not_to_hold_such_keys(cluster)
         assert cms.flags(key, "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP") == [True] * 4
     wait_for("the condition", lambda: "refuses keys that both wrap and decrypt" in causes(cluster, "keys-unsupported"))
     assert not cluster.endpoint_status("hsm-c").get("missingKeys")
+
+
+@hsms(THREE | {"hsm-b": RULE, "hsm-c": "generate-only"})
+def test_hsm_that_cannot_hold_the_key_does_not_count_for_the_default(cluster):
+    cms = connect(cluster)
+    for key in default_keys(cluster, cms):
+        assert cms.flags(key, "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP") == [True, True, False, False]
+
+
+@hsms(THREE | {"hsm-b": "no-des3", "hsm-c": RULE})
+def test_default_omits_wrapping_only_for_the_type_that_needs_such_an_hsm(cluster):
+    cms = connect(cluster)
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=des-ede3")
+    cms.find("a search waits for the directory")
+    key = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), {"TOKEN": True}, Words())
+    assert cms.flags(key, "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP") == [True, True, False, False]
+    for key in default_keys(cluster, cms):
+        assert cms.flags(key, "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP") == [True] * 4

@@ -110,8 +110,9 @@ extension Directory {
     /// What at least one endpoint has.
     var allMechanisms: [MechanismDescription] { offers.isEmpty ? mechanisms : offers.map { $0.mechanism } }
 
-    /// Whether a secret token key whose template names no use may wrap and unwrap.
-    var mayWrapByDefault: Bool { !endpoints.contains { $0.limitsDefaultUses } }
+    var defaultUseLimits: DefaultUseLimits {
+        DefaultUseLimits(rawValue: endpoints.reduce(0) { $0 | $1.defaultUseLimits.rawValue })
+    }
 }
 
 /// Holds the latest view and makes a new one when the epoch has moved.

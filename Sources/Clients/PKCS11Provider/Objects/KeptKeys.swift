@@ -46,7 +46,7 @@ extension Library {
         isCarrierUsable: Bool, _ recipe: ([WireAttribute]) -> Recipe
     ) throws(Refusal) -> CK_OBJECT_HANDLE {
         try mayChangeToken(session, in: view)
-        var key = try Self.key(template).completed(mayWrap: view.directory.mayWrapByDefault)
+        var key = try Self.key(template).completed(within: view.directory.defaultUseLimits)
         let own = try openSession(readWrite: true)
         defer { try? closeSession(own) }
         var value = SessionObject(

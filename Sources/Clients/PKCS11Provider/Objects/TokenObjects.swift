@@ -49,7 +49,7 @@ extension Library {
         let key = ApplicationKey(
             mechanism: mechanism.mechanism.type, template: try Self.flat(template),
             publicTemplate: try publicTemplate.map { part throws(Refusal) in try Self.flat(part) }
-        ).completed(mayWrap: view.directory.mayWrapByDefault)
+        ).completed(within: view.directory.defaultUseLimits)
         if let problem = key.problem { throw Refusal(problem) }
         let numbers = try askCluster(.generate(key), in: view)
         guard numbers.count == (publicTemplate == nil ? 1 : 2) else { throw .device }

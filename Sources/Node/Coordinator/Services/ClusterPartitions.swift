@@ -172,8 +172,7 @@ struct ClusterPartitions: ServicePart {
         let catalog = try await currentCatalog()
         let partition = try catalog.partition(named: request.partition ?? Partition.defaultName)
         let key: ApplicationKey = request.key(
-            requestID,
-            mayWrapByDefault: catalog.defaultUsesIncludeWrapping(minimum: configuration.replicas.minimum))
+            requestID, within: catalog.defaultUseLimits(minimum: configuration.replicas.minimum))
         let earlier = catalog.key(ofRequest: requestID)?.application
         guard !requestID.isReserved,
             earlier.map({ $0.template == key.template && $0.publicTemplate == key.publicTemplate }) ?? true

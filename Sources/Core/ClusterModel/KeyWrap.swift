@@ -31,6 +31,9 @@ package enum KeyWrap: String, Hashable, Sendable, Codable, CaseIterable {
         }
     }
 
+    /// `Directory.Endpoint.paddingGroup` of an HSM whose CKM_AES_KEY_WRAP_PAD is known to be RFC 5649.
+    package static let rfc5649PaddingGroup: UInt8 = 17
+
     /// Part of the reason of a failure that only another key length avoids.
     package static let lengthReason = "the HSM would change the key's length"
 }

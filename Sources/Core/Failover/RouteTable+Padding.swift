@@ -16,6 +16,13 @@ extension RouteTable {
     /// Lies above the numbers of all mechanisms.
     static func routingNumber(ofPadding group: UInt8) -> UInt64 { UInt64(group) << 32 | CKM.AES_KEY_WRAP_PAD }
 
+    /// Whether CKM_AES_KEY_WRAP_KWP gives the format of the cluster's CKM_AES_KEY_WRAP_PAD.
+    package var padsAsRFC5649: Bool {
+        EndpointSet(first: routes.count).intersection(routes(offering: CKM.AES_KEY_WRAP_PAD)).contains {
+            endpoint(of: $0).paddingGroup == KeyWrap.rfc5649PaddingGroup
+        }
+    }
+
     /// In the order of the age of their HSMs.
     package var otherPaddings: [OtherPadding] {
         let all: EndpointSet = EndpointSet(first: routes.count)

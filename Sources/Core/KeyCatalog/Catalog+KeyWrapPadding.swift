@@ -65,9 +65,21 @@ extension Catalog {
         return chosen
     }
 
-    /// Whether none of these HSMs has a replica of the key or is going to receive one.
+    /// Whether none of these HSMs has a replica of the key or is going to receive one. A damaged or lost replica still
+    /// counts, because a fault must not change the format of wrapped keys.
     package func isOutOfReach(_ key: ManagedKey, of names: [EndpointName]) -> Bool {
-        !names.contains { key.replicas[$0]?.isVerified == true || !key.sources.isEmpty && lacks(key, on: $0) }
+        !names.contains { key.replicas[$0] != nil || !key.sources.isEmpty && lacks(key, on: $0) }
+    }
+
+    /// The wrapping keys that use the padding of their own HSMs instead of that of the cluster.
+    package func wrappingKeys(outside split: KeyWrapPaddingSplit) -> [ManagedKey] {
+        guard !split.others.isEmpty else { return [] }
+        return keysInOrder.filter { key in
+            key.isInInventory && !key.isInternal && key.variant.kind == .aes
+                && (key.application?.template ?? key.template ?? []).flag(CKA.WRAP)
+                && key.verifiedEndpoints.contains(where: split.others.contains)
+                && isOutOfReach(key, of: split.serving)
+        }
     }
 
     /// The recorded meaning while an HSM has it, and otherwise that of the oldest HSM. The first choice is RFC 5649 if

@@ -113,6 +113,7 @@ def test_key_that_cannot_reach_the_usual_hsms_wraps_with_the_padding_of_its_own(
         cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
         add(cluster, "nss")
         assert [one["endpoint"] for one in cluster.json("keys", "show", "base")["replicas"]] == ["soft"]
+        assert "under 'base' in partition default may give another format" in causes(cluster, "uses-refused")
         session.find("base")
         key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
         how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | {"WRAP": True, "UNWRAP": True}

@@ -83,7 +83,7 @@ extension Library {
         var (call, plan): (ProviderCall, SingleRequest) = (call, SingleRequest(operation))
         do throws(CallError) {
             return try run(&call, &plan)
-        } catch { throw Refusal(error, in: call.view) }
+        } catch { throw Refusal(error, of: call) }
     }
 
     func run<Plan: CallPlan>(_ call: inout ProviderCall, _ plan: inout Plan) throws(CallError)

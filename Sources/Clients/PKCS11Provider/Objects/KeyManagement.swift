@@ -61,7 +61,9 @@ extension Library {
         var (call, plan): (ProviderCall, SingleRequest) = object.creation(in: view)
         call.check = check
         let done: CompletedCall
-        do throws(CallError) { done = try run(&call, &plan) } catch { throw Refusal(error, in: view) }
+        do throws(CallError) { done = try run(&call, &plan) } catch {
+            throw Refusal(error, of: call, createsKey: true)
+        }
         try place([object], done, of: view)
     }
 
@@ -288,22 +290,8 @@ extension Library {
                 wrappingKey, .wrap, in: view, otherwise: Refusal(CKR_WRAPPING_KEY_HANDLE_INVALID))
             flat.padding = view.otherPadding(for: flat, wrappingKey: wrapping)
             let wanted = try self.source(key, in: view)
-            let sources = [wrapping, wanted] + flat.sources
-            func send(_ flat: FlatMechanism) throws(Refusal) -> OperationReply.Body {
-                try self.perform(
-                    ProviderCall(session: session.handle, view: view, keys: sources, mechanism: flat)
-                ) {
-                    .wrap(wrappingKey: $0[0], flat.wire($0.dropFirst(2)), key: $0[1])
-                }.reply.body
-            }
-            if case .token(let number) = wanted, let key = view.key(number: number),
-                !key.flags.contains(.extractable)
-            {
-                // The token host rejects it too, and records the attempt in the audit log.
-                if key.livesOnTokens { _ = try? send(flat) }
-                throw Refusal(CKR_KEY_UNEXTRACTABLE)
-            }
-            let wrapped = try flat.ciphertext(in: view, send)
+            let wrapped: Ciphertext = try self.wrap(
+                wanted, with: wrapping, by: flat, session.handle, in: view)
             try handOut(wrapped.bytes, into: output, length: length)
             if output != nil { flat.deliver(wrapped.outputs) }
         }

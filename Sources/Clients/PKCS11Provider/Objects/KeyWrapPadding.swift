@@ -14,14 +14,22 @@ extension Library {
             case .unwrap(let key, var mechanism, let wrapped, let template) = object.recipe.withLock({ $0 }),
             mechanism.mechanism.type == CKM.AES_KEY_WRAP_PAD
         else { throw first }
-        var refusal: Refusal = first
-        for padding in view.table.otherPaddings {
-            mechanism.padding = padding
+        func unwrap(with mechanism: FlatMechanism) throws(Refusal) {
             object.recipe.withLock {
                 $0 = .unwrap(unwrappingKey: key, mechanism, wrapped: wrapped, template: template)
             }
+            try createFromRecipe(object, check: check, in: view)
+        }
+        if let equivalent = view.equivalent(of: mechanism, after: first),
+            (try? unwrap(with: equivalent)) != nil
+        {
+            return
+        }
+        var refusal: Refusal = first
+        for padding in view.table.otherPaddings {
+            mechanism.padding = padding
             do throws(Refusal) {
-                return try createFromRecipe(object, check: check, in: view)
+                return try unwrap(with: mechanism)
             } catch {
                 // The wrapped key is not known to be invalid until the HSMs that may have wrapped it say so too.
                 let isOpen: Bool =
@@ -36,6 +44,24 @@ extension Library {
 }
 
 extension DirectoryView {
+    /// The mechanism with which another HSM gives the cluster's format, if the usual HSMs may lack one of the keys.
+    func equivalent(of mechanism: FlatMechanism, after error: Refusal) -> FlatMechanism? {
+        guard mechanism.mechanism == WireMechanism(CKM.AES_KEY_WRAP_PAD, .none), mechanism.padding == nil,
+            error.mayShowSeparateKeys, table.padsAsRFC5649, self.mechanism(CKM.AES_KEY_WRAP_KWP) != nil
+        else { return nil }
+        return FlatMechanism(mechanism: WireMechanism(CKM.AES_KEY_WRAP_KWP, .none))
+    }
+
+    /// Whether only HSMs that pad differently from the wrapping key have the key to be wrapped.
+    func needsOtherPadding(toWrap key: KeySource, by mechanism: FlatMechanism) -> Bool {
+        guard mechanism.mechanism.type == CKM.AES_KEY_WRAP_PAD, !table.otherPaddings.isEmpty else {
+            return false
+        }
+        let present: EndpointSet = if case .token = key { holders(of: [key]) } else { placed([key]) }
+        return !present.isEmpty
+            && present.intersection(table.routes(offering: mechanism.routingNumber)).isEmpty
+    }
+
     /// The padding with which a key wraps if it cannot get to the usual HSMs. An outage must never change the format of
     /// a wrapped key, so this depends only on where the key can be, and not on where it is at the moment.
     func otherPadding(for mechanism: FlatMechanism, wrappingKey: KeySource) -> OtherPadding? {

@@ -57,6 +57,11 @@ package struct KeyVariant: Hashable, Sendable, Codable {
         standard.filter { !$0.isMasterKey && $0.kind?.isPair == false }
     }
 
+    /// This variant and those of the card keys that come from it. Card keys of a master key's type share its entry.
+    package var withDerivedKeys: [KeyVariant] {
+        [self] + (isMasterKey ? Self.forDerivedKeys.filter { $0.keyType != keyType } : [])
+    }
+
     /// Nil for a type of a later version.
     package var kind: ApplicationKey.Kind? { ApplicationKey.Kind(keyType: keyType) }
 

@@ -193,3 +193,21 @@ def test_status_says_where_a_refused_use_has_not_been_tried(cluster):
     attempt(cluster, "endpoints", "qualify", "hsm-a", "--key-type=master-aes256")
     wait_for("the second record", lambda: untried not in causes(cluster, "uses-refused"))
     assert "they depend on hsm-a" in causes(cluster, "uses-refused")
+
+
+@pytest.mark.short
+@pytest.mark.parametrize(
+    "effect",
+    [
+        pytest.param("they fail", marks=hsms(dict.fromkeys(TWO, "no-cmac")), id="equal"),
+        pytest.param("they depend on hsm-a", marks=hsms(TWO | {"hsm-b": "no-cmac"}), id="unequal"),
+    ],
+)
+def test_refusal_is_tried_on_the_other_hsm_with_that_firmware(cluster, effect):
+    def is_settled():
+        found = causes(cluster, "uses-refused")
+        return f"CKM_AES_CMAC; {effect}" in found and "no trial" not in found
+
+    master_key(connect(cluster))
+    attempt(cluster, "endpoints", "qualify", "hsm-b", "--key-type=master-aes256")
+    wait_for("the trial on hsm-a", is_settled)

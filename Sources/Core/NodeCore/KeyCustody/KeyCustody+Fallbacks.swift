@@ -15,7 +15,8 @@ extension KeyCustody {
             return false
         }
         let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
-        let mayMAC: Bool = commonVersion >= ApplicationKey.addedMACVersion || application.template.flag(CKA.SIGN)
+        let mayMAC: Bool =
+            commonVersion >= ApplicationKey.addedMACVersion || application.template.flag(CKA.SIGN)
         let uses: [UInt64] = catalog.proofChoices(for: application).compactMap(\.provingAttribute)
             .filter { mayMAC || $0 != CKA.SIGN }
         guard let use = uses.first(where: { !refused.contains($0) }) else { return false }

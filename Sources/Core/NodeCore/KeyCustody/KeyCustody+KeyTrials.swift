@@ -87,9 +87,8 @@ extension KeyCustody {
         var request: KeyTrialRequest = KeyTrialRequest(
             trial.variant, scope: trial.scope, usesTokenObjects: false, profile: profile)
         // Otherwise a new HSM would seem to differ from the others of its make.
-        let refused: [MechanismUse] = catalog.presentEndpoints.compactMap {
-            catalog.profile(of: $0).keys?.entry(for: trial.variant)
-        }.filter { $0.revision == revision }.flatMap(\.refusedUses)
+        let refused: [MechanismUse] = entries(measuredWith: revision).filter { $0.variant == trial.variant }
+            .flatMap(\.refusedUses)
         let untried: [MechanismUse] = endpoints[name]?.keyTrials.untriedUses(of: trial.variant) ?? []
         request.uses = (request.uses ?? []) + refused + untried
         guard trial.skipsReplication else { return request }
@@ -101,6 +100,27 @@ extension KeyCustody {
         }
         request.replication = known
         return request
+    }
+
+    private func entries(measuredWith revision: String) -> [KeyCapabilities] {
+        catalog.presentEndpoints.flatMap { catalog.profile(of: $0).keys ?? [] }.filter {
+            $0.revision == revision
+        }
+    }
+
+    /// Routing presumes that an HSM refuses what another with its firmware has refused, whereas the status reports
+    /// only what was measured. A trial settles which of them is right.
+    private mutating func queuePresumedRefusals(on name: EndpointName, revision: String) {
+        let profile: EndpointProfile = catalog.profile(of: name)
+        for entry in entries(measuredWith: revision)
+        where !entry.refusedUses.isEmpty && profile.hasUntriedUses(of: entry.variant)
+            && profile.holds(entry.variant)
+        {
+            if keyVariants == nil {
+                keyVariants = Set(Set(catalog.keys.values.lazy.map(\.variant)).flatMap(\.withDerivedKeys))
+            }
+            if keyVariants?.contains(entry.variant) == true { queueUseTrial(of: entry.variant, on: name) }
+        }
     }
 
     private func isTrying(_ name: EndpointName) -> Bool {
@@ -115,6 +135,7 @@ extension KeyCustody {
         for untried in endpoints[name]?.keyTrials.untriedUses ?? [] {
             queueUseTrial(of: untried.variant, on: name)
         }
+        queuePresumedRefusals(on: name, revision: revision)
         var entries: [KeyCapabilities] = catalog.profile(of: name).keys ?? []
         // The status predicts key creation for this variant.
         if entries.entry(for: .defaultMasterKey) == nil { entries.append(KeyCapabilities(.defaultMasterKey)) }

@@ -207,6 +207,7 @@ extension KeyCustody {
 
     mutating func keyFinished(_ key: ManagedKey) {
         works[key.operation] = nil
+        if key.state == .usable { keyVariants?.formUnion(key.variant.withDerivedKeys) }
         if !needsPackages(key) { imports[ImportID(key)] = nil }
         for ticket in waiters.removeValue(forKey: key.operation) ?? [] { awaitKey(key, for: ticket) }
     }

@@ -57,6 +57,8 @@ struct KeyCustody: Sendable {
     var recovery = RecoveryWork()
     var results = ResultWork()
     var alternativeProofs = AlternativeProofWork()
+    /// The variants that keys have had under this leader; nil until they are needed. Each activation adds its own.
+    var keyVariants: Set<KeyVariant>?
     /// As in the latest `ObservedView`.
     var hasOlderMembers = true
     var commonVersion: UInt64 = 0

@@ -22,10 +22,8 @@ struct RefusedUseReport {
         var rank: Int { variant.isMasterKey ? 0 : isDerived ? 1 : 2 }
         var areCompared: Bool { variant.isMasterKey || isDerived }
 
-        /// The card keys of other types that can be derived from them. Those of their own type share their entry.
-        var derived: [Keys] {
-            KeyVariant.forDerivedKeys.filter { variant.isMasterKey && $0.keyType != variant.keyType }
-                .map { Keys(variant: $0, group: group, isDerived: true) }
+        var withDerivedKeys: [Keys] {
+            variant.withDerivedKeys.map { Keys(variant: $0, group: group, isDerived: $0 != variant) }
         }
     }
 
@@ -50,17 +48,19 @@ struct RefusedUseReport {
     private static let paddedCalls: String = "calls with CKM_AES_KEY_WRAP_PAD"
     private var limits: [Limit] = []
     private let padding: KeyWrapPaddingSplit
+    private let keysWithOtherPadding: [ManagedKey]
 
     /// - Parameter keys: Called only if an HSM has refused a use.
     init(_ node: Node, keys: () -> Set<Keys>) {
         padding = node.catalog.keyWrapPaddingSplit(
             of: node.catalog.presentEndpoints.filter { node.catalog.endpoints[$0]?.isEnrolled == true }
         ) { node.mechanisms(of: $0) }
+        keysWithOtherPadding = node.catalog.wrappingKeys(outside: padding)
         let records: [(name: EndpointName, entries: [KeyCapabilities])] = node.catalog.presentEndpoints.map {
             ($0, node.catalog.profile(of: $0).keys ?? [])
         }
         guard records.contains(where: { $0.entries.contains { !$0.refusedUses.isEmpty } }) else { return }
-        for keys in Set(keys().flatMap { [$0] + $0.derived }) {
+        for keys in Set(keys().flatMap(\.withDerivedKeys)) {
             var refusing: [MechanismUse: [EndpointName]] = [:]
             for (name, entries) in records where keys.group.holders.contains(name) {
                 for use in entries.entry(for: keys.variant)?.refusedUses ?? [] {
@@ -72,9 +72,8 @@ struct RefusedUseReport {
                     !refusing.contains(name)
                         && node.knownMechanisms(of: name)?.contains { $0.type == use.mechanism } != false
                 }
-                let untried: [EndpointName] = capable.filter { name in
-                    node.catalog.profile(of: name).keys?.entry(for: keys.variant)
-                        .map { $0.hasUntriedUses == true } ?? true
+                let untried: [EndpointName] = capable.filter {
+                    node.catalog.profile(of: $0).hasUntriedUses(of: keys.variant)
                 }
                 add(Limit(keys: keys, refusing: refusing, capable: capable, untried: untried, uses: [use]))
             }
@@ -89,7 +88,7 @@ struct RefusedUseReport {
         if let same { limits[same].uses += limit.uses } else { limits.append(limit) }
     }
 
-    func addConditions(to list: inout ConditionList) {
+    func addConditions(to list: inout ConditionList, _ naming: KeyNaming) {
         for limit in limits {
             let (refusing, capable): (String, String) = (limit.refusing.listed(), limit.capable.listed())
             var effect: String = "they depend on \(capable)"
@@ -119,6 +118,15 @@ struct RefusedUseReport {
                 + "\(padding.others.listed()) may pad keys differently",
             remedy: "use CKM_AES_KEY_WRAP_KWP; removing the HSMs that serve these calls changes their format",
             affected: padding.others.map(AffectedItem.endpoint))
+        guard !keysWithOtherPadding.isEmpty else { return }
+        list.add(
+            .usesRefused, .info,
+            cause:
+                "\(Self.paddedCalls) that wrap under \(naming.summary(keysWithOtherPadding)) may give another "
+                + "format than usual, because \(padding.serving.listed()) cannot get a replica",
+            remedy:
+                "use CKM_AES_KEY_WRAP_KWP, or check that the recipients of wrapped keys accept this padding",
+            affected: naming.items(keysWithOtherPadding))
     }
 
     /// Names the calls that fail although their keys can be used, and those that the loss of one HSM would stop.

@@ -39,7 +39,7 @@ extension StatusReport {
         let refusals = RefusedUseReport(node) {
             Set(keysInUse.map { RefusedUseReport.Keys(variant: $0.variant, group: group(of: $0)) })
         }
-        refusals.addConditions(to: &list)
+        refusals.addConditions(to: &list, naming)
         refusals.qualify(&use, &next, usable: model.usable)
         guard mayBeCutOff(model) else {
             return ClusterAvailability(useKeys: use, createKeys: creation, nextFailure: next)

@@ -122,11 +122,3 @@ extension TransportPublicKey {
     /// Whether its owner unwraps RSA-OAEP with this hash.
     package func accepts(_ hash: OAEPHash) -> Bool { hashes?.contains(hash) ?? (hash == .sha1) }
 }
-
-extension KeyProof {
-    /// Whether this is the proof of the same key. An HSM that hides derived keys may be unable to tell the check value
-    /// of a key that cannot encrypt; the 128-bit probe alone then identifies it.
-    package func matches(_ expected: KeyProof) -> Bool {
-        probe == expected.probe && (keyCheckValue.isEmpty || keyCheckValue == expected.keyCheckValue)
-    }
-}

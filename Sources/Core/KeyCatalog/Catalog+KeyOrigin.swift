@@ -29,7 +29,9 @@ extension Catalog {
     func dualControl(ofImport intent: KeyIntent, checkValue: String) -> DualControl {
         guard case .unwrapped(_, let request)? = intent.origin else {
             return .approval(
-                .import, "Import \(intent.summary), KCV \(checkValue)" + suffix(for: intent.origin))
+                .import,
+                "Import \(intent.summary), \(KeyProof.text(ofCheckValue: checkValue))"
+                    + suffix(for: intent.origin))
         }
         // The approval was needed before the wrapping key was used, and covers this second step.
         let text = "Import \(request)"

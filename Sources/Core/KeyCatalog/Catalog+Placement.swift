@@ -154,7 +154,7 @@ extension Catalog {
     package func keyAwaitingImport(_ algorithm: KeyAlgorithm, checkValue: String) -> ManagedKey? {
         masterKeysInOrder.first { (key: ManagedKey) in
             guard key.state == .usable, key.master?.algorithm == algorithm,
-                key.generated?.proof.keyCheckValue == checkValue, key.sealed == nil, key.sources.isEmpty
+                key.has(checkValue: checkValue), key.sealed == nil, key.sources.isEmpty
             else { return false }
             return presentEndpoints.contains { lacks(key, on: $0) }
         }

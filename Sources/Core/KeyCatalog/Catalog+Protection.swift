@@ -22,28 +22,30 @@ extension Sequence<ManagedKey> {
     package func objection(
         toImporting algorithm: KeyAlgorithm, checkValue: String, requestID: RequestID
     ) -> String? {
-        if checkValue == algorithm.checkValueOfZeroKey { return "The key consists of zeros" }
+        if algorithm.checkValuesOfZeroKey.contains(checkValue) { return "The key consists of zeros" }
         let known = compactMap(\.master).first { key in
             if case .failed = key.state, key.lifecycle?.state != .compromised { return false }
             // A two-key triple DES key can also be written with three keys.
             let isSameCipher =
                 key.algorithm == algorithm || key.algorithm.isTripleDES && algorithm.isTripleDES
             return key.requestID != requestID && isSameCipher
-                && key.generated?.proof.keyCheckValue == checkValue
+                && key.record.has(checkValue: checkValue)
         }
         return known.map {
-            "The cluster has this key already: \($0.label), with the check value \(checkValue)"
+            "The cluster has this key already: \($0.label)"
+                + (KeyProof.isSubstitute(checkValue) ? "" : ", with the check value \(checkValue)")
         }
     }
 }
 
 extension KeyAlgorithm {
-    fileprivate var checkValueOfZeroKey: String {
+    fileprivate var checkValuesOfZeroKey: [String] {
         switch self {
-        case .aes128: "66E94B"
-        case .aes192: "AAE069"
-        case .aes256: "DC95C0"
-        case .desEDE2, .desEDE3: "8CA64D"
+        case .aes128: ["66E94B"]
+        case .aes192: ["AAE069"]
+        case .aes256: ["DC95C0"]
+        case .desEDE2, .desEDE3:
+            ["8CA64D", KeyProof.substituteCheckValue(probe: "bf9154c22342ca7a17c15ec04d322817")]
         }
     }
 }

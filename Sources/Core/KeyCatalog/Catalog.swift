@@ -166,5 +166,5 @@ package struct CatalogRowError: Error, Hashable, Sendable {
 
 extension CatalogCommand {
     /// The version of this program's catalog. A new command, field or table needs the next number.
-    package static let newestVersion: UInt64 = 21
+    package static let newestVersion: UInt64 = 22
 }

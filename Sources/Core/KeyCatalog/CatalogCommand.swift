@@ -259,7 +259,7 @@ extension CatalogCommand {
                 "master-key.import", version: intent.version, .byKey(intent.requestID),
                 .computed { $0.dualControl(ofImport: intent, checkValue: check) }
             ) {
-                "\(intent.labelText)\(intent.algorithm), KCV \(check)\(intent.commentText)"
+                "\(intent.labelText)\(intent.algorithm), \(KeyProof.text(ofCheckValue: check))\(intent.commentText)"
                     + $0.suffix(for: intent.origin)
             }
         case .beginSealed(let intent, _, let proof, let isImported):
@@ -290,7 +290,7 @@ extension CatalogCommand {
             }
         case .activateKey(let key, _, let check):
             .init("master-key.activated", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
-                "\($0.auditLabel(key)), KCV \(check)"
+                "\($0.auditLabel(key)), \(KeyProof.text(ofCheckValue: check))"
             }
         case .failKey(let key, let reason):
             .init("master-key.given-up", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {

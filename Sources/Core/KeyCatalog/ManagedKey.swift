@@ -129,6 +129,11 @@ package struct ManagedKey: Hashable, Sendable {
     /// The data from which every endpoint derives its probe: fixed by the operation, so that proofs compare.
     package var challenge: [UInt8] { operation.challenge }
 
+    /// Also true for the substitute under which it was imported, if an HSM has told its real check value later.
+    package func has(checkValue: String) -> Bool {
+        generated.map { $0.proof.keyCheckValue == checkValue || importedCheckValue == checkValue } ?? false
+    }
+
     /// The endpoints with a verified replica, in order.
     package var verifiedEndpoints: [EndpointName] {
         replicas.compactMap { $0.value.isVerified ? $0.key : nil }.sorted()

@@ -145,6 +145,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         @Inlined package var parameters: MasterKeyParameters
         /// What the key must prove to be.
         package var keyCheckValue: String
+        /// The key's probe for the challenge of `requestID`, if a token host has computed it.
+        package var probe: String?
         /// The key for each endpoint, by name.
         package var packages: [Package]
         /// The label of a supplier's factory key; nil for a master key.

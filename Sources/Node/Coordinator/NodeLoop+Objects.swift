@@ -188,12 +188,23 @@ extension NodeLoop {
         let packaging = ObjectPackaging(
             object: object, key: replica, challenge: id.challenge,
             destinations: targets.compactMap(\.transportKey))
+        // After this failure, the provider asks another HSM. One has computed the value that the template has.
+        let needsCheckValue: Bool =
+            key.template.value(CKA.CHECK_VALUE)?.isEmpty == false
+            || key.masterAlgorithm.map(snapshot.catalog.derivesCheckValue) == true
+            || snapshot.commonVersion < KeyProof.substituteVersion
         call(endpoint, .packageObject(packaging), deadline: Self.packaging) { result in
             let imported = result.flatMap { reply -> Result<ClientRequest, EndpointFailure> in
                 guard case .packaged(let packaged) = reply,
                     let request = ClientRequest(id, importing: key, packaged, to: targets)
                 else { return .failure(EndpointFailure(.invalidRequest, detail: "unexpected response")) }
-                return .success(request)
+                guard needsCheckValue, KeyProof.isSubstitute(packaged.proof.keyCheckValue) else {
+                    return .success(request)
+                }
+                let detail: String =
+                    "the HSM cannot tell the check value of this master key, which is required if another HSM can, "
+                    + "or until all nodes are upgraded"
+                return .failure(EndpointFailure(.keyNotExtractable, detail: detail))
             }
             self.queue.async { done(imported) }
         }
@@ -226,10 +237,11 @@ extension ClientRequest {
         var kept = key
         kept.publicAttributes = packaged.attributes
         let packages = zip(targets, packaged.packages).map { ImportKey.Package(endpoint: $0.name, key: $1) }
-        self = .importObject(
-            ImportKey(
-                requestID: id, keyStore: nil, algorithm: key.masterAlgorithm ?? .aes256,
-                keyCheckValue: packaged.proof.keyCheckValue, packages: packages), kept)
+        var request: ImportKey = ImportKey(
+            requestID: id, keyStore: nil, algorithm: key.masterAlgorithm ?? .aes256,
+            keyCheckValue: packaged.proof.keyCheckValue, packages: packages)
+        request.probe = packaged.proof.probe
+        self = .importObject(request, kept)
     }
 }
 

@@ -103,18 +103,17 @@ extension TokenOperator {
             packages: try packages(of: object, key, for: packaging.destinations))
     }
 
-    /// A master key needs a check value, which an HSM that neither encrypts with it nor reveals derived keys may lack.
+    /// An HSM that neither encrypts with a master key nor reveals derived keys may be unable to tell its check value.
     private func masterProof(
         of object: ObjectHandle, _ algorithm: KeyAlgorithm, value: SecretValue?, challenge: [UInt8]
     ) throws -> KeyProof {
         var proof: KeyProof = try proof(of: object, algorithm, challenge: challenge)
         guard proof.keyCheckValue.isEmpty else { return proof }
         guard var bytes = value?.bytes() else {
-            throw EndpointFailure(
-                .keyNotExtractable,
-                detail:
-                    "the HSM can neither compute nor report the check value of this master key; unwrap it on "
-                    + "the HSM, and run 'hsmcluster master-keys adopt' with its check value")
+            // With a fixed challenge, the cluster recognizes the key if it is imported again.
+            let probe: [UInt8] = try probeByDerivation(object, algorithm, challenge.map { _ in 0 })
+            proof.keyCheckValue = KeyProof.substituteCheckValue(probe: Hex.encode(probe))
+            return proof
         }
         defer { bytes.wipe() }
         proof.keyCheckValue = try SoftwareVault.checkValue(of: bytes, algorithm)

@@ -37,7 +37,7 @@ extension TokenOperator {
         case .application(let object):
             return try secretProof(key.handle, object.kind(), object.key, expected.challenge).matches(
                 expected.proof)
-        case .master where key.mayEncrypt:
+        case .master where key.mayEncrypt && expected.proof.knownCheckValue != nil:
             let checkValue: [UInt8] = try checkValueByEncryption(key.handle, key.algorithm)
             return Hex.encode(checkValue).uppercased() == expected.proof.keyCheckValue
         case .master:

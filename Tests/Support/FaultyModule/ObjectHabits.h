@@ -118,8 +118,13 @@ static CK_RV check_attributes_exist(S, KEY, TEMPLATE) {
 }
 
 static CK_RV habit_C_GetAttributeValue(S, KEY, TEMPLATE) {
-    return check_visible(session, key) ?: check_attributes_exist(session, key, template, count)
+    CK_ATTRIBUTE *check = enforces(NO_CHECK_VALUE) ? attribute_in(template, count, CKA_CHECK_VALUE) : NULL;
+    // The real module treats an unknown type as it would treat a missing attribute.
+    if (check != NULL) check->type = CKA_VENDOR_DEFINED;
+    CK_RV result = check_visible(session, key) ?: check_attributes_exist(session, key, template, count)
         ?: ordinary.C_GetAttributeValue(session, key, template, count);
+    if (check != NULL) check->type = CKA_CHECK_VALUE;
+    return result;
 }
 
 // An empty page would end the caller's search, so pages of hidden objects are skipped.

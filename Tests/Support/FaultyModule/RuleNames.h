@@ -57,7 +57,8 @@
     X(NO_CTR, "no-ctr", 15) \
     X(NO_CBC_DERIVE, "no-cbc-derive", 15) \
     X(SHORT_LIST, "short-list", 15) \
-    X(NO_WRAP_DECRYPT, "no-wrap-decrypt", 10)
+    X(NO_WRAP_DECRYPT, "no-wrap-decrypt", 10) \
+    X(NO_CHECK_VALUE, "no-check-value", 20)
 
 #define RULE_CONSTANT(CONSTANT, NAME, PERCENT) CONSTANT,
 #define RULE_ROW(CONSTANT, NAME, PERCENT) {NAME, PERCENT},

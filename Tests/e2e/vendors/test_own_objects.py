@@ -182,11 +182,6 @@ def test_triple_des_master_key_is_imported_where_no_hsm_computes_its_check_value
     assert cms.get(key, "CHECK_VALUE").hex() == "4eba73"
     assert cms.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == DES_PLAINTEXT
     assert cluster.holders("CMS MK 10") == list(TWO)
-    unwrapping, wrapped = cms.import_key("wrapping", BLOCK, UNWRAP=True), aes_key_wrap(BLOCK, DES_KEY[::-1])
-    template |= {"LABEL": b"CMS MK 11"}
-    code = outcome(cms, "C_UnwrapKey", Mechanism("AES_KEY_WRAP"), unwrapping, wrapped, template, Words())
-    assert code == "KEY_UNEXTRACTABLE"
-    assert "run 'hsmcluster master-keys adopt' with its check value" in cluster.read("node-1/log")
 
 
 @pytest.mark.parametrize(

@@ -148,7 +148,9 @@ package enum RecoveryCommand: Hashable, Sendable, Codable {
 extension ManagedKey {
     fileprivate var typeVersion: UInt64 { application?.commandVersion ?? 0 }
     fileprivate var title: String { application == nil ? label : "'\(displayName)' (key \(number))" }
-    fileprivate var titleWithCheckValue: String { "\(title), KCV \(generated?.proof.keyCheckValue ?? "")" }
+    fileprivate var titleWithCheckValue: String {
+        "\(title), " + KeyProof.text(ofCheckValue: generated?.proof.keyCheckValue ?? "")
+    }
 }
 
 extension Catalog {

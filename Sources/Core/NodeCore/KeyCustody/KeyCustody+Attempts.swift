@@ -108,6 +108,9 @@ extension KeyCustody {
         if case .success(.proof(var proof)) = result, proof.keyCheckValue.isEmpty {
             // The check value of an imported key was computed before it was wrapped.
             proof.keyCheckValue = catalog.keys[operation]?.importedCheckValue ?? ""
+            if proof.keyCheckValue.isEmpty, mayLackCheckValue(operation, on: attempt.endpoint) {
+                proof.keyCheckValue = KeyProof.substituteCheckValue(probe: proof.probe)
+            }
             let detail =
                 "the HSM cannot compute the check value of a derive-only key; add the use 'encrypt'"
             result =
@@ -135,6 +138,18 @@ extension KeyCustody {
                     publicAttributes: attributes, at: moment.wallClock))
         case .success: break
         case .failure(let failure): attemptFailed(operation, attempt.endpoint, failure)
+        }
+    }
+
+    /// An application does not need the check value, so its key is accepted once no other HSM is left to try. An
+    /// operator's key would be unable to compute card keys on such an HSM.
+    private func mayLackCheckValue(_ operation: OperationID, on endpoint: EndpointName) -> Bool {
+        guard commonVersion >= KeyProof.substituteVersion, let key = catalog.keys[operation],
+            key.template != nil
+        else { return false }
+        return !catalog.endpointsInService.contains {
+            $0 != endpoint && known.isUsable($0) && canMake(key, on: $0)
+                && works[operation]?.failures[$0] == nil
         }
     }
 

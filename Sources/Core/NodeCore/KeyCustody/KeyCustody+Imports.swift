@@ -105,10 +105,11 @@ extension KeyCustody {
         }
     }
 
-    /// False when the key is an import and has another check value than announced.
+    /// False when the key is an import and has another check value than announced, or another probe in its absence.
     func isAsImported(_ proof: KeyProof, _ operation: OperationID) -> Bool {
-        guard let expected = catalog.keys[operation]?.importedCheckValue else { return true }
-        return proof.keyCheckValue == expected
+        guard let key = catalog.keys[operation], let expected = key.importedCheckValue else { return true }
+        guard KeyProof.isSubstitute(expected) else { return proof.keyCheckValue == expected }
+        return imports[ImportID(key)]?.request.probe.map { $0 == proof.probe } ?? true
     }
 
     /// Why an import cannot go on, if it waits for its key.

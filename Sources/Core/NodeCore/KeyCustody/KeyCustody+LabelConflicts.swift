@@ -45,7 +45,7 @@ extension KeyCustody {
                 continue
             }
             checkValues[foreign] = checkValue
-            let expected = key.generated?.proof.keyCheckValue ?? ""
+            let expected = key.generated?.proof.knownCheckValue ?? ""
             // Without check values, only the originals of an adopted key are presumed to be the same key.
             if checkValue.isEmpty || expected.isEmpty ? key.adopted == nil : checkValue != expected {
                 conflicts.insert(key.label)

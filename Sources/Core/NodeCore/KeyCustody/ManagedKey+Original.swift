@@ -18,7 +18,8 @@ extension ManagedKey {
     package func isSameKey(as reply: EndpointReply) -> Bool? {
         guard let expected = generated?.proof else { return nil }
         switch reply {
-        case .examined(let report): return report.keyCheckValue.map { $0 == expected.keyCheckValue }
+        case .examined(let report):
+            return expected.knownCheckValue.flatMap { known in report.keyCheckValue.map { $0 == known } }
         case .hsm(.foreignKey(_, let proof, _)): return proof.matches(expected)
         default: return nil
         }

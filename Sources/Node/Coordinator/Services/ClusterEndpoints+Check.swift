@@ -140,7 +140,11 @@ extension ClusterEndpoints {
     ) -> EndpointCheck.Key {
         switch answer {
         case .success(.proof(let shown)) where shown.matches(proof):
-            return .init(label: key.label, outcome: .verified, detail: "KCV \(proof.keyCheckValue)")
+            return .init(
+                label: key.label, outcome: .verified, detail: KeyProof.text(ofCheckValue: proof.keyCheckValue)
+            )
+        case .success(.proof(let shown)) where shown.knownCheckValue == nil || proof.knownCheckValue == nil:
+            return .init(label: key.label, outcome: .different, detail: "a derived key is wrong")
         case .success(.proof(let shown)):
             return .init(
                 label: key.label, outcome: .different,

@@ -83,7 +83,7 @@ extension ClusterKeys {
         ManagementError(
             .labelTaken,
             detail: """
-                \(key.label) has the check value \(key.generated?.proof.keyCheckValue ?? "(none)") in the cluster, \
+                \(key.label) has the check value \(key.generated?.proof.knownCheckValue ?? "(none)") in the cluster, \
                 but the key with this label on \(name) has \(checkValue).
                 """,
             whatToDo: """

@@ -46,7 +46,7 @@ extension ClusterRecovery {
             key: node.catalog.lifecycle(of: key),
             events: node.catalog.history(of: key).map(KeyEventInfo.init))
         // For an application key, the proof holds a digest instead.
-        report.kcv = key.master?.generated?.proof.keyCheckValue
+        report.kcv = key.master?.generated?.proof.knownCheckValue
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let signer = try await auditKey(of: node)

@@ -70,7 +70,7 @@ extension MasterKeyStatus {
         let active = stores.first(where: \.isActive)?.activeKey
         self.init(
             label: key.label, keyID: key.number, algorithm: key.algorithm,
-            kcv: key.generated?.proof.keyCheckValue, active: active == key.operation, state: state,
+            kcv: key.generated?.proof.knownCheckValue, active: active == key.operation, state: state,
             createdAt: Timestamp.text(secondsSince1970: key.createdAt), keyStore: key.keyStore,
             comment: key.comment, origin: key.generated?.endpoint, requestID: key.requestID, error: error,
             replicas: key.replicas.sorted { $0.key < $1.key }.map { endpoint, replica in

@@ -143,7 +143,8 @@ struct RecoveryReport {
             entry.otherCopies = others.isEmpty ? nil : others
             entry.partition = catalog.partitions.name(of: key.partition)
             entry.bytes = key.master?.algorithm.keyBytes ?? key.application?.secretBytes
-            entry.kcv = key.master?.generated?.proof.keyCheckValue
+            // A restore recognizes master keys by this member.
+            entry.kcv = key.master?.generated.map { $0.proof.knownCheckValue ?? "" }
             if key.application != nil, key.isSealable { entry.sealable = true }
             entry.modulus = key.application?.publicAttributes.value(CKA.MODULUS).map {
                 Hex.encode(Array($0.drop { $0 == 0 }))

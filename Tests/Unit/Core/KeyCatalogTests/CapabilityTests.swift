@@ -72,6 +72,27 @@ struct CapabilityTests {
         #expect(reach(p384) == "abc")
     }
 
+    @Test mutating func anAddedHSMTakesNoDefaultUseFromKeysThatDidNotNeedIt() {
+        qualify(names[0], finding: [.noExport])
+        qualify(names[1], finding: [.noExport])
+        qualify(names[2], finding: [.noWrapWithDecrypt])
+        let limits = catalog.defaultUseLimits(minimum: 2)
+        var key = ApplicationKey(
+            mechanism: CKM.AES_KEY_GEN, template: [ObjectAttribute(CKA.VALUE_LEN, number: 16)],
+            publicTemplate: nil)
+        #expect(!key.completed(within: limits).template.flag(CKA.WRAP), "only the third HSM can export it")
+        key.isImported = true
+        #expect(key.completed(within: limits).template.flag(CKA.WRAP))
+    }
+
+    @Test func aSubstituteCheckValueLeavesTheDecisionToTheProbe() {
+        let recorded = KeyProof(
+            keyCheckValue: KeyProof.substituteCheckValue(probe: "0a1b2c3d"), probe: "0a1b2c3d")
+        #expect(recorded.keyCheckValue == "?0A1B2" && recorded.knownCheckValue == nil)
+        #expect(KeyProof(keyCheckValue: "4EBA73", probe: "0a1b2c3d").matches(recorded))
+        #expect(!KeyProof(keyCheckValue: "", probe: "0a1b2c3e").matches(recorded))
+    }
+
     @Test func variantsHaveDistinctNames() {
         #expect(Set(KeyVariant.standard.map(\.name)).count == KeyVariant.standard.count)
         let secp256k1 = ObjectAttribute(CKA.EC_PARAMS, [6, 5, 0x2B, 0x81, 4, 0, 0x0A])

@@ -1,0 +1,73 @@
+"""Master keys whose check value no HSM can tell are identified by their proofs alone."""
+
+import pytest
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap
+
+from e2e.support.cryptoki import Mechanism, Words
+from e2e.support.session import AES, KEY_WRAP, outcome
+from e2e.vendors.cms import BLOCK, STORED, connect
+from e2e.vendors.test_defaults import add, serve_from
+from e2e.vendors.test_own_objects import DES_CIPHERTEXT, DES_KEY, DES_PLAINTEXT, TRIPLE_DES, only
+from e2e.vendors.test_policies import TWO, hsms
+
+pytestmark = pytest.mark.short
+FIPS = "luna-fips no-des-encrypt no-check-value"
+LABEL = "CMS MK 10"
+
+
+def unwrap(cms, wrapping, label, value=DES_KEY):
+    template = TRIPLE_DES | STORED | only("DERIVE", "DECRYPT") | {"LABEL": label.encode()}
+    return cms("C_UnwrapKey", KEY_WRAP, wrapping, aes_key_wrap(BLOCK, value), template, Words())
+
+
+def reported(cluster, label):
+    return cluster.json("master-keys", "show", label).get("kcv")
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_unwrapped_master_key_is_replicated_without_a_check_value(cluster):
+    cms = connect(cluster)
+    wrapping = cms.import_key("wrapping", BLOCK, UNWRAP=True)
+    key = unwrap(cms, wrapping, LABEL)
+    assert cms.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == DES_PLAINTEXT
+    assert cluster.holders(LABEL) == list(TWO)
+    assert (reported(cluster, LABEL), cms.get(key, "CHECK_VALUE")) == (None, b"")
+    assert outcome(unwrap, cms, wrapping, "CMS MK 11") == "ACTION_PROHIBITED"
+    assert f"The cluster has this key already: {LABEL}" in cluster.read("node-1/log")
+    assert outcome(unwrap, cms, wrapping, "CMS MK 11", b"\1" * 24) == "ACTION_PROHIBITED"
+    assert "The key consists of zeros" in cluster.read("node-1/log")
+    unwrap(cms, wrapping, "CMS MK 12", DES_KEY[::-1])
+    # This HSM computes the check value, which must not make its replica look damaged.
+    add(cluster, "soft")
+    serve_from(cluster, "soft", list(TWO))
+    assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
+    assert {one["outcome"] for one in cluster.json("endpoints", "check", "soft")[0]["masterKeys"]} == {"verified"}
+
+
+@pytest.mark.parametrize(
+    "label",
+    [
+        pytest.param(LABEL, marks=hsms(TWO | {"hsm-a": FIPS}), id="encryption"),
+        pytest.param(LABEL, marks=hsms({"hsm-a": FIPS, "hsm-b": "no-des-encrypt"}), id="derivation"),
+    ],
+)
+def test_check_value_comes_from_any_hsm_that_can_tell_it(cluster, label):
+    cms = connect(cluster)
+    unwrap(cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), label)
+    assert reported(cluster, label) == "4EBA73"
+    cms.generate("CMS MK 11", **only("DERIVE"))
+    assert len(reported(cluster, "CMS MK 11")) == 6
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_generated_master_key_may_only_derive(cluster):
+    cms = connect(cluster)
+    master = cms.generate(LABEL, **only("DERIVE"))
+    assert (cluster.holders(LABEL), reported(cluster, LABEL)) == (list(TWO), None)
+    results = set()
+    for name in TWO:
+        serve_from(cluster, name, list(TWO))
+        cms.find("a search waits for the directory")
+        how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | {"VALUE_LEN": 16, "ENCRYPT": True}
+        results.add(cms.encrypt(cms("C_DeriveKey", how, master, template, Words())))
+    assert len(results) == 1

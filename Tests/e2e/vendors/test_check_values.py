@@ -3,6 +3,7 @@
 import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
+from e2e.recovery.test_faulty_hsm import SHARES, enrol
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, KEY_WRAP, outcome
 from e2e.vendors.cms import BLOCK, STORED, connect
@@ -71,3 +72,18 @@ def test_generated_master_key_may_only_derive(cluster):
         how, template = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16)), AES | {"VALUE_LEN": 16, "ENCRYPT": True}
         results.add(cms.encrypt(cms("C_DeriveKey", how, master, template, Words())))
     assert len(results) == 1
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_master_key_without_a_check_value_is_restored_from_a_backup(cluster):
+    cms = connect(cluster)
+    unwrap(cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), LABEL)
+    later = cluster.json("master-keys", "generate", "--type=des-ede3", "--use=derive,encrypt", "--yes")
+    assert later.get("kcv") is None
+    enrol(cluster)
+    cluster.cli("backups", "save", "cluster.backup")
+    cluster.cli("backups", "verify", "cluster.backup", *SHARES)
+    cluster.cli("master-keys", "destroy", LABEL, "--yes")
+    cluster.cli("keys", "purge", LABEL, "--yes")
+    cluster.cli("backups", "restore", "cluster.backup", "--only", LABEL, *SHARES)
+    assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT

@@ -148,7 +148,11 @@ extension Library {
                 guard
                     case .value(let own)? = try answers(of: source, [type], session: session, in: view).first,
                     own.count == given.count
-                else { throw error }
+                else {
+                    throw Refusal(
+                        error.code,
+                        "no HSM can compute the key's check value; omit CKA_CHECK_VALUE from the template")
+                }
                 computed = own
             }
         }

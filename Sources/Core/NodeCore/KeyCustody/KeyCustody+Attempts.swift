@@ -142,10 +142,10 @@ extension KeyCustody {
     }
 
     /// An application does not need the check value, so its key is accepted once no other HSM is left to try. An
-    /// operator's key would be unable to compute card keys on such an HSM.
+    /// operator is first told to add encryption, without which such an HSM computes no card keys.
     private func mayLackCheckValue(_ operation: OperationID, on endpoint: EndpointName) -> Bool {
         guard commonVersion >= KeyProof.substituteVersion, let key = catalog.keys[operation],
-            key.template != nil
+            key.template != nil || key.master?.usage.contains(.encrypt) == true
         else { return false }
         return !catalog.endpointsInService.contains {
             $0 != endpoint && known.isUsable($0) && canMake(key, on: $0)

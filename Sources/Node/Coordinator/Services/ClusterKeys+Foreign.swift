@@ -189,11 +189,18 @@ extension ClusterKeys {
             throw ManagementError(
                 .foreignKeyUnknown, detail: "\(request.endpoint): \(reason).", requestID: requestID)
         }
-        guard report.keyCheckValue == request.checkValue else {
+        guard let checkValue = report.keyCheckValue else {
+            throw ManagementError(
+                .componentRefused,
+                detail: "\(request.endpoint) can neither compute nor report the check value of this key.",
+                whatToDo: "Nothing was adopted. Allow the key to encrypt, or import it from its components.",
+                requestID: requestID)
+        }
+        guard checkValue == request.checkValue else {
             throw ManagementError(
                 .componentRefused,
                 detail:
-                    "The key on \(request.endpoint) has the check value \(report.keyCheckValue ?? "(none)"), not "
+                    "The key on \(request.endpoint) has the check value \(checkValue), not "
                     + "\(request.checkValue).",
                 whatToDo: "Nothing was adopted. Compare the check value with the key owner's records.",
                 requestID: requestID)

@@ -70,7 +70,7 @@ extension BackupKey {
     {
         guard let copy = copy.key else { throw RecoveryError("the wrapped key is malformed") }
         let key = try OpenedKey(copy, secretBytes: bytes, with: decryptor)
-        guard kcv == nil || KeyAlgorithm(rawValue: type).flatMap(key.checkValue) == kcv,
+        guard (kcv ?? "").isEmpty || KeyAlgorithm(rawValue: type).flatMap(key.checkValue) == kcv,
             modulus == nil || key.modulus == modulus.flatMap({ Hex.decode($0) })
         else { throw RecoveryError("the unwrapped key does not match its check value or public key") }
         return key

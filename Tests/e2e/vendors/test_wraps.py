@@ -63,10 +63,13 @@ def test_keys_without_a_common_hsm_are_not_called_missing(cluster, capfd):
     with cluster.application() as session:
         wrapping, key = session.aes("wrapping", VALUE_LEN=24, WRAP=True), triple_des_keys(cluster, session)[0]
         assert outcome(session, "C_WrapKey", KEY_WRAP, wrapping, key, Buffer(64)) == "KEY_NOT_WRAPPABLE"
-    assert "no HSM has all keys of this call: they are on other; hsm-a" in capfd.readouterr().err
+        wrapping = session.create("created", **AES, TOKEN=False, VALUE=DES_KEY, WRAP=True)
+        key = session.create("created", **TRIPLE_DES | {"TOKEN": False, "VALUE": DES_KEY, "EXTRACTABLE": True})
+        assert outcome(session, "C_WrapKey", KEY_WRAP, wrapping, key, Buffer(64)) == "KEY_NOT_WRAPPABLE"
+    assert "has accepted all keys of this call: they are on other; hsm-a" in capfd.readouterr().err
 
 
-@hsms({"hsm-a": "no-des3"}, change=one_replica)
+@hsms({"hsm-a": "no-des3 no-aes192"}, change=one_replica)
 def test_other_make_wraps_with_the_usual_padding(cluster):
     add(cluster, "nss")
     with cluster.application() as session:
@@ -78,6 +81,9 @@ def test_other_make_wraps_with_the_usual_padding(cluster):
             template = TRIPLE_DES | {"TOKEN": is_stored, "DECRYPT": True}
             key = session("C_UnwrapKey", PADDED, wrapping, wrapped, template, Words())
             assert session.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == DES_PLAINTEXT
+        wrapping = session.create("longer", **AES, TOKEN=False, VALUE=DES_KEY, WRAP=True)
+        key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+        assert session("C_WrapKey", PADDED, wrapping, key, Buffer(64)) == aes_key_wrap_with_padding(DES_KEY, BLOCK)
 
 
 @pytest.mark.cluster(nodes=1, endpoints=["hsm-a"], hsm="nss", faults=True, change=one_replica)

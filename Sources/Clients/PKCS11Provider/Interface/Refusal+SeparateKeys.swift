@@ -8,12 +8,12 @@ internal import OperationWire
 internal import Synchronization
 
 extension Refusal {
-    /// Whether the cause may be that the HSMs with one key lack or refuse the other. A failed comparison, an overload
-    /// and a mechanism that a key does not allow are never among these.
+    /// Whether the cause may be that the HSMs with one key lack or refuse the other. A failed comparison, an overload,
+    /// a rule of the cluster and a mechanism that a key does not allow are never among these.
     var mayShowSeparateKeys: Bool {
         switch failure {
         case .missingKey?, .missingMechanism?, .deviceError?, .unsuitable?, .rejected?:
-            code != CKR_MECHANISM_INVALID || cause?.reply == nil
+            origin == nil || origin == .module && code != CKR_MECHANISM_INVALID
         default: false
         }
     }
@@ -24,15 +24,16 @@ extension Refusal {
         else { return }
         var causes: [String] = call.keys.compactMap { key in
             guard case .session(let object) = key, !object.canBeRemade else { return nil }
-            return call.view.names(of: call.view.holders(of: [key])).map {
+            return call.view.names(of: call.view.routes(having: key)).map {
                 "A session key of this call cannot leave \($0); a token key would have replicas on other HSMs"
             }
         }
-        let areSeparate: Bool = call.view.areSeparate(call.keys)
+        let areSeparate: Bool = call.view.areSeparate(call.keys, after: self)
         if areSeparate {
-            let places: [String] = call.keys.compactMap { call.view.names(of: call.view.holders(of: [$0])) }
+            let places: [String] = call.keys.compactMap { call.view.names(of: call.view.routes(having: $0)) }
             causes.insert(
-                "no HSM has all keys of this call: they are on " + places.joined(separator: "; "), at: 0)
+                "no available HSM has accepted all keys of this call: they are on "
+                    + places.joined(separator: "; "), at: 0)
         }
         guard !causes.isEmpty else { return }
         self = Refusal(code, ((areSeparate ? [] : [explanation]) + causes).joined(separator: ". "))
@@ -41,9 +42,17 @@ extension Refusal {
 }
 
 extension DirectoryView {
-    /// Whether each of the keys is on some HSM, and no HSM can have all of them.
-    func areSeparate(_ keys: [KeySource]) -> Bool {
-        holders(of: keys).isEmpty && keys.allSatisfy { !holders(of: [$0]).isEmpty }
+    /// The routes on which a key exists now.
+    func routes(having key: KeySource) -> EndpointSet {
+        key.isSessionKey ? placed([key]) : holders(of: [key])
+    }
+
+    /// Whether each of the keys is on some HSM, and the failed call has not brought them together.
+    func areSeparate(_ keys: [KeySource], after error: Refusal) -> Bool {
+        let places: [EndpointSet] = keys.map { routes(having: $0) }
+        // Without the mechanism, the call has not tried.
+        return error.failure != .missingMechanism && !places.contains { $0.isEmpty }
+            && places.reduce(EndpointSet.all) { $0.intersection($1) }.isEmpty
     }
 
     fileprivate func names(of routes: EndpointSet) -> String? {

@@ -52,12 +52,12 @@ extension DirectoryView {
         return FlatMechanism(mechanism: WireMechanism(CKM.AES_KEY_WRAP_KWP, .none))
     }
 
-    /// Whether only HSMs that pad differently from the wrapping key have the key to be wrapped.
-    func needsOtherPadding(toWrap key: KeySource, by mechanism: FlatMechanism) -> Bool {
+    /// Whether only HSMs that pad differently from this mechanism have the key.
+    func hasOnlyOtherPadding(_ key: KeySource, than mechanism: FlatMechanism) -> Bool {
         guard mechanism.mechanism.type == CKM.AES_KEY_WRAP_PAD, !table.otherPaddings.isEmpty else {
             return false
         }
-        let present: EndpointSet = if case .token = key { holders(of: [key]) } else { placed([key]) }
+        let present: EndpointSet = routes(having: key)
         return !present.isEmpty
             && present.intersection(table.routes(offering: mechanism.routingNumber)).isEmpty
     }

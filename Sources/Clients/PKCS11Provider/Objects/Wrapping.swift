@@ -9,7 +9,7 @@ internal import Synchronization
 
 extension Library {
     private static let paddingReason: String =
-        "the HSMs with this key pad CKM_AES_KEY_WRAP_PAD differently from the wrapping key's usual HSMs, so the "
+        "only HSMs that pad CKM_AES_KEY_WRAP_PAD differently from the usual ones have one of the keys, so the "
         + "format of the result would change; use CKM_AES_KEY_WRAP_KWP or CKM_AES_KEY_WRAP"
 
     func wrap(
@@ -38,14 +38,15 @@ extension Library {
             if let copy = try? portableCopy(of: wrapping, session, in: view) {
                 return try attempt(.session(copy), mechanism)
             }
-            if view.needsOtherPadding(toWrap: key, by: mechanism) {
+            if [wrapping, key].contains(where: { view.hasOnlyOtherPadding($0, than: mechanism) }) {
                 guard let equivalent = view.equivalent(of: mechanism, after: error) else {
                     // The usual HSMs may also be failing, so a temporary error keeps its value.
                     throw Refusal(error.isTemporary ? error.code : CKR_MECHANISM_INVALID, Self.paddingReason)
                 }
                 return try attempt(wrapping, equivalent)
             }
-            throw view.areSeparate([wrapping, key]) ? Refusal(CKR_KEY_NOT_WRAPPABLE, error.reason) : error
+            guard !error.isTemporary, view.areSeparate([wrapping, key], after: error) else { throw error }
+            throw Refusal(CKR_KEY_NOT_WRAPPABLE, error.reason)
         }
     }
 

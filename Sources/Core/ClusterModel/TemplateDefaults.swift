@@ -47,6 +47,11 @@ package struct TemplateDefaults: Hashable, Sendable, Codable {
     /// The order is part of the stored format.
     package static let types: [UInt64] = protection + Array(CKA.ENCRYPT...CKA.DERIVE)
     private static let rowBytes: Int = 7
+    private static let wrapAndDecrypt: UInt16 =
+        Row(
+            .generated, CKO.SECRET_KEY, isRSA: false,
+            [CKA.WRAP, CKA.DECRYPT].map { ObjectAttribute($0, true) }
+        ).values
 
     package var rows: [Row] = []
 
@@ -71,7 +76,13 @@ package struct TemplateDefaults: Hashable, Sendable, Codable {
         for var row in rows {
             // An attribute that the HSM does not report would be rejected.
             if let same = own.rows.first(where: { $0.isLike(row) }) {
-                row.known &= same.known & (row.values ^ same.values)
+                var different: UInt16 = row.values ^ same.values
+                // Some HSMs give a key only one of these, and silently omit the other if the template names one.
+                let both: UInt16 = Self.wrapAndDecrypt
+                if row.objectClass == CKO.SECRET_KEY, row.values & both == both, different & both != 0 {
+                    different |= both
+                }
+                row.known &= same.known & different
             }
             if row.known != 0 { result.rows.append(row) }
         }

@@ -22,7 +22,11 @@ extension Catalog {
     package func defaultUseLimits(minimum: Int) -> DefaultUseLimits {
         // An HSM that is still receiving its keys could not take the replica.
         let serving: [EndpointName] = presentEndpoints.filter { endpoints[$0]?.wasInService == true }
-        let names: [EndpointName] = serving.count < max(minimum, 1) ? presentEndpoints : serving
+        return defaultUseLimits(
+            minimum: minimum, among: serving.count < max(minimum, 1) ? presentEndpoints : serving)
+    }
+
+    package func defaultUseLimits(minimum: Int, among names: [EndpointName]) -> DefaultUseLimits {
         guard names.contains(where: { profile(of: $0).has(.noWrapWithDecrypt) }) else {
             return DefaultUseLimits()
         }

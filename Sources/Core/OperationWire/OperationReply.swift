@@ -117,6 +117,8 @@ package struct OperationReply: Hashable, Sendable {
     /// The reasons of an HSM that hides session keys from other sessions. They must not change either.
     package static let sessionInUse: String =
         "the HSM runs one operation at a time with the keys of a session"
+    package static let withheldUse: String =
+        "the HSM has refused to give this session key one of its default uses"
     package static let separateSessions: String = "the HSM cannot combine the keys of different sessions"
 
     /// Replaces an unchecked result whose master key is still being proved. Older callers take it for a device error.

@@ -79,6 +79,8 @@ final class DataClient: Sendable {
         var rules: SessionKeyRules = SessionKeyRules()
         /// The cluster has chosen CKA_SENSITIVE or restored the key, so the HSM may have overridden that attribute.
         var mayBeForcedSensitive: Bool = false
+        /// CKA_WRAP or CKA_DECRYPT, if the key has it by default on other HSMs, and this one allows only one of them.
+        var withheldUse: UInt64?
         /// The number of the request that created it.
         var request: UInt64?
     }

@@ -103,6 +103,13 @@ extension DataWorker {
                 return [copy]
             }
         }
+        let withheld: UInt64? =
+            switch operation {
+            case .copyObject: original?.withheldUse
+            // Without a package, the key cannot get to an HSM that would give it the use.
+            case .generateKey: nil
+            default: withheldUse
+            }
         let records = zip(made, zip(operation.privacyOfMade, operation.templates)).map { handle, requested in
             let template = requested.1.flattened
             let index: Int = made.firstIndex(of: handle) ?? 0
@@ -122,7 +129,7 @@ extension DataWorker {
                     ? requested.1 : nil,
                 rules: self.rules(of: template, at: index, madeBy: operation, client),
                 mayBeForcedSensitive: original?.mayBeForcedSensitive
-                    ?? hasAddedInsensitivity(at: index))
+                    ?? hasAddedInsensitivity(at: index), withheldUse: withheld)
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
     }

@@ -22,7 +22,7 @@ extension DataWorker {
         _ origin: TemplateDefaults.Origin, _ templates: [Template], by mechanism: Mechanism? = nil,
         _ body: ([Template]) throws -> Value
     ) throws -> Value {
-        addedDefaults = []
+        (addedDefaults, withheldUse) = ([], nil)
         if let defaults = templateDefaults, !defaults.rows.isEmpty {
             let missing: [[ObjectAttribute]] = templates.map {
                 Self.missing(in: $0, defaults, origin, mechanism)
@@ -32,24 +32,22 @@ extension DataWorker {
             let limits: [[ObjectAttribute]] = uses.map {
                 $0.filter { $0.type == CKA.SENSITIVE || $0.value == [0] }
             }
+            let expendable: ObjectAttribute = ObjectAttribute(
+                Self.expendableUse(wraps: templates[0][.wrap] == true), true)
+            if templates.count == 1, missing[0].contains(expendable) { withheldUse = expendable.type }
             var tried: [[Template]] = [templates]
-            // Some HSMs refuse a key that wraps and decrypts. The use that the template names is kept.
-            func separated(_ all: [[ObjectAttribute]]) -> [[ObjectAttribute]] {
-                zip(templates, all).map { template, added in
-                    added.filter {
-                        $0 != ObjectAttribute(template[.wrap] == true ? CKA.DECRYPT : CKA.WRAP, true)
-                    }
-                }
-            }
             for (additions, separates) in [
-                (missing, false), (uses, false), (missing, true), (uses, true), (limits, false),
+                (missing, false), (uses, false), (missing, true), (uses, true), (limits, true),
             ] {
-                let completed: [Template] = zip(templates, separates ? separated(additions) : additions)
-                    .map { $0.adding($1) }
+                let completed: [Template] = zip(templates, additions).map { template, added in
+                    template.adding(separates ? added.filter { $0 != expendable } : added)
+                }
                 guard !tried.contains(completed) else { continue }
                 tried.append(completed)
                 do {
-                    return try TemplateForms.create(completed, keepsLock: true, by: body)
+                    let made: Value = try TemplateForms.create(completed, keepsLock: true, by: body)
+                    if !separates { withheldUse = nil }
+                    return made
                 } catch let error as PKCS11Error {
                     let evidence: ErrorEvidence = ErrorEvidence(EndpointFailure(error, during: ""))
                     // A pair that fails the HSM's test of a use gives only a general error.
@@ -60,6 +58,32 @@ extension DataWorker {
             }
         }
         return try TemplateForms.create(templates, keepsLock: true, by: body)
+    }
+
+    /// The use that a key does without on an HSM that refuses keys which wrap and decrypt.
+    /// - Parameter wraps: The application has asked for CKA_WRAP.
+    static func expendableUse(wraps: Bool) -> UInt64 { wraps ? CKA.DECRYPT : CKA.WRAP }
+
+    /// The provider takes a request that needs the withheld use to another HSM.
+    func checkWithheldUse(of owned: DataClient.Owned, as role: KeyRole, in operation: OperationWire.Operation)
+        throws(DataRefusal)
+    {
+        guard let withheld = owned.withheldUse else { return }
+        let isNeeded: Bool =
+            switch (role, operation) {
+            case (.key(let use, _), _): use == withheld
+            case (_, .copyObject(_, let changes)), (_, .setAttributes(_, let changes)):
+                changes.flattened.flag(withheld)
+            default: false
+            }
+        if isNeeded { throw .notPermitted(OperationReply.withheldUse) }
+    }
+
+    func reportWithheldUse(in results: inout [OperationReply.AttributeResult], _ owned: DataClient.Owned) {
+        guard let use = owned.withheldUse, !owned.rules.forbids(use) else { return }
+        for index in results.indices where results[index].type == use {
+            results[index] = .init(type: use, value: [1], isSensitive: false)
+        }
     }
 
     /// Reads an attribute of the base key only if the defaults depend on it.

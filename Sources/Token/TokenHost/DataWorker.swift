@@ -22,6 +22,8 @@ final class DataWorker: RingWorker {
     var borrowed: DataSession?
     /// The defaults for each template of the latest creation.
     var addedDefaults: [[ObjectAttribute]] = []
+    /// `DataClient.Owned.withheldUse` of the latest creation.
+    var withheldUse: UInt64?
     /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
     private var handles: [ObjectReference: ObjectHandle] = [:]
     private let crashSlot = CrashReporter.Slot()
@@ -437,6 +439,7 @@ final class DataWorker: RingWorker {
                 hideSecrets(in: &results, owned.rules)
                 try hideForcedSensitivity(in: &results, of: object, owned)
                 try computeCheckValue(in: &results, of: object)
+                reportWithheldUse(in: &results, owned)
                 try reportDerivation(in: &results, of: object, owned)
             }
             return .attributes(results)

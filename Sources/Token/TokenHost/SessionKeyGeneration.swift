@@ -180,6 +180,9 @@ extension DataWorker {
             try describe(handles[index], requested: template.flattened, isPublicKey: index < last, client)
         }
         contents[last].template.set(ObjectAttribute(CKA.EXTRACTABLE, isExtractable))
+        // Without another destination, the key cannot get to an HSM that would give it the use.
+        if destinations.count == 1 { withheldUse = nil }
+        if let withheldUse { contents[last].template.set(ObjectAttribute(withheldUse, true)) }
         if !isExtractable, hasAddedInsensitivity(at: last) {
             contents[last].template.set(ObjectAttribute(CKA.SENSITIVE, false))
         }
@@ -214,7 +217,7 @@ extension DataWorker {
             throw DataRefusal(.functionFailed)
         }
         let records = contents.indices.map {
-            contents[$0].record(handles[$0], session: session, sealed: sealed[$0])
+            contents[$0].record(handles[$0], session: session, sealed: sealed[$0], withheldUse: withheldUse)
         }
         handles = []
         return .packaged(
@@ -245,6 +248,8 @@ extension DataWorker {
             let kind = actual.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
             // Single DES is no type of token key, and has no CKA_VALUE_LEN.
             let fixedBytes: Int? = actual.number(CKA.KEY_TYPE) == CKK.DES ? 8 : kind?.fixedBytes
+            let expendable: UInt64 = Self.expendableUse(wraps: requested.flag(CKA.WRAP))
+            if requested.value(expendable) == nil { content.expendableUse = expendable }
             content.secretBytes = fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
         }
         return content

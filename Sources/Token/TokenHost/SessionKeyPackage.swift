@@ -30,6 +30,8 @@ struct SessionKeyPackage: Codable {
     var publicHalf: [ObjectAttribute] = []
     /// The application has left CKA_SENSITIVE to the HSM. Absent in packages from earlier versions.
     var omitsSensitivity: Bool?
+    /// CKA_WRAP or CKA_DECRYPT, if the application has left it to the defaults. Absent in earlier versions.
+    var expendableUse: UInt64?
 
     fileprivate var provenance: KeyProvenance {
         KeyProvenance(users: user.map { [UserGrant(name: $0, revision: revision ?? 0)] } ?? [])
@@ -59,12 +61,15 @@ struct SessionKeyPackage: Codable {
         sameEncryptedKey = same
     }
 
-    func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8]) -> DataClient.Owned {
+    func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8], withheldUse: UInt64?)
+        -> DataClient.Owned
+    {
         DataClient.Owned(
             handle: handle, session: session, isPrivate: template.flag(CKA.PRIVATE),
             needsAuthentication: template.flag(CKA.ALWAYS_AUTHENTICATE), history: history,
             sealedPackage: sealed, unwrapTemplate: template.value(CKA.UNWRAP_TEMPLATE),
-            provenance: provenance, rules: SessionKeyRules(template), mayBeForcedSensitive: true)
+            provenance: provenance, rules: SessionKeyRules(template), mayBeForcedSensitive: true,
+            withheldUse: withheldUse)
     }
 }
 
@@ -106,7 +111,8 @@ extension DataWorker {
             throw DataRefusal(.functionNotSupported, isFinal ? OperationReply.unsupportedKey : nil)
         }
         let numbers = try register(
-            [content.record(handle, session: session, sealed: sealed)], in: owner, client)
+            [content.record(handle, session: session, sealed: sealed, withheldUse: withheldUse)], in: owner,
+            client)
         return .handles(numbers, incarnation: service.incarnation)
     }
 
@@ -158,15 +164,25 @@ extension DataWorker {
                     publicHalf: content.publicHalf, in: &$0.session)
             }
         }
-        guard template[.sensitive] == false,
-            template[.extractable] == false || content.omitsSensitivity == true
-        else {
-            return try unwrap(template)
-        }
-        if let key = try unlessPolicyRefuses({ try unwrap(template) }) { return key }
+        var forms: [(template: Template, withheld: UInt64?)] = [(template, nil)]
         // Some HSMs allow only sensitive keys. If the value may be read, the provider gets it from another HSM.
-        template[.sensitive] = true
-        return try unwrap(template)
+        if template[.sensitive] == false, template[.extractable] == false || content.omitsSensitivity == true
+        {
+            template[.sensitive] = true
+            forms.append((template, nil))
+        }
+        if let use = content.expendableUse, template[.wrap] == true, template[.decrypt] == true {
+            for var form in forms.map(\.template) {
+                form[AttributeKey<Bool>(AttributeType(UInt(use)))] = false
+                forms.append((form, use))
+            }
+        }
+        for form in forms.dropLast() {
+            withheldUse = form.withheld
+            if let key = try unlessPolicyRefuses({ try unwrap(form.template) }) { return key }
+        }
+        withheldUse = forms[forms.count - 1].withheld
+        return try unwrap(forms[forms.count - 1].template)
     }
 
     /// Whether the error concerns the session or the token, so that the request should be retried.

@@ -83,6 +83,7 @@ extension DataWorker {
         for (reference, role) in operation.keyRoles {
             guard let owned = client.owned(reference) else { continue }
             try owned.rules.check(role, in: operation)
+            try checkWithheldUse(of: owned, as: role, in: operation)
             // A generated key is stored from its package, and does not become exportable.
             if case .offered = role, owned.packageOfOriginal == nil, owned.rules.forbids(CKA.EXTRACTABLE) {
                 throw DataRefusal(.keyUnextractable)

@@ -190,6 +190,10 @@ struct ReplyClassifier {
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):
             let isFinal: Bool = isLimitedByMechanism && reply.reason == OperationReply.unsupportedKey
             return .unsuitable(.unsuitable, CallError(isFinal ? .missingMechanism : .deviceError), .low)
+        // The key has this use on other HSMs.
+        case (_, CKR.KEY_FUNCTION_NOT_PERMITTED)
+        where isFromHost && reply.reason == OperationReply.withheldUse:
+            return .unsuitable(.unsuitable, CallError(.deviceError), .low)
         case (.operation, _) where reply.isLimitedToSession, (.streamBegin, _) where reply.isLimitedToSession:
             return .refused(error, .low)
         // The token host has been restarted.

@@ -106,7 +106,20 @@ extension StatusReport {
                 && catalog.widestReach(of: KeyShape(variant, isImported: false), among: writable).count
                     < minimum
         }.map(\.name)
-        return names.isEmpty
-            ? "" : " Too few HSMs can replicate generated keys of type \(names.listed(with: "or"))."
+        return
+            (names.isEmpty
+            ? "" : " Too few HSMs can replicate generated keys of type \(names.listed(with: "or")).")
+            + defaultUseException(to: model)
+    }
+
+    /// An outage does not change the default uses, so it can leave too few HSMs that accept them.
+    private func defaultUseException(to model: ServiceModel) -> String {
+        let minimum: Int = model.minimum(for: .generatedApplication)
+        guard !node.catalog.defaultUseLimits(minimum: minimum).includesUsualKey,
+            node.catalog.defaultUseLimits(minimum: minimum, among: model.writable).includesUsualKey
+        else { return "" }
+        return
+            " Too few working HSMs accept secret keys that both wrap and decrypt, as those with default uses do;"
+            + " name the uses of such keys."
     }
 }

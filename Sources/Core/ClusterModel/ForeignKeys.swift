@@ -26,6 +26,11 @@ package struct ForeignKeyReport: Hashable, Sendable, Codable {
     package var isExtractable: Bool
     /// Nil from an older token host.
     package var usage: KeyUsage?
+    /// What stands for the check value if no HSM can tell it. Nil if the key may not derive.
+    package var substitute: String?
+
+    /// The check value, or else its substitute.
+    package var identifyingValue: String? { keyCheckValue ?? substitute }
 
     package init(algorithm: KeyAlgorithm?, keyCheckValue: String?, isExtractable: Bool) {
         self.algorithm = algorithm

@@ -282,11 +282,13 @@ extension CatalogCommand {
                 .computed { _ in
                     .approval(
                         .import,
-                        "Adopt \(source.object.label.quoted) on \(source.endpoint) as \(intent.summary), KCV \(check)"
+                        "Adopt \(source.object.label.quoted) on \(source.endpoint) as \(intent.summary), "
+                            + KeyProof.text(ofCheckValue: check)
                     )
                 }
             ) { _ in
-                "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), KCV \(check)\(intent.commentText)"
+                "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), "
+                    + KeyProof.text(ofCheckValue: check) + intent.commentText
             }
         case .activateKey(let key, _, let check):
             .init("master-key.activated", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {

@@ -32,7 +32,10 @@ extension AdoptMasterKey: DocumentedType {
         "An existing key to adopt.",
         .member("use", .keyUse, "The permitted uses of the key. Defaults to those of the original."),
         .member("label", .count(1, ManagementLimits.keyLabelBytes)),
-        .member("checkValue", "From the key owner's records.", .hexadecimal(bytes: 3, 3)),
+        .member(
+            "checkValue",
+            "From the key owner's records, or the discovered fingerprint if the HSM cannot tell it.",
+            .pattern("^[0-9A-Fa-f?][0-9A-Fa-f]{5}$"), .sample("000000")),
         .member("id", "CKA_ID.", .hexadecimal(bytes: 0, 512)),
         .member("comment", .comment),
     ]

@@ -155,7 +155,8 @@ package struct AdoptMasterKey: MasterKeyBody {
         /// Throws `invalid-request` when a value is out of bounds.
         package func validate() throws(ManagementError) {
             try ImportWrappedKey.check(label: label, "the label")
-            guard Hex.decode(checkValue)?.count == 3 else {
+            let digits: String = KeyProof.isSubstitute(checkValue) ? "0" + checkValue.dropFirst() : checkValue
+            guard Hex.decode(digits)?.count == 3 else {
                 throw .invalid(
                     "the check value is not six hexadecimal digits",
                     "Use the first six digits of the check value in the key owner's records.")

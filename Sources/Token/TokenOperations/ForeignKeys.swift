@@ -32,8 +32,11 @@ extension TokenOperator {
         default: return report
         }
         let challenge = [UInt8](repeating: 0, count: Self.foreignChallengeBytes)
-        report.keyCheckValue = try proof(of: object, cipher, challenge: challenge).keyCheckValue
-        if report.keyCheckValue == "" { report.keyCheckValue = nil }
+        let proof: KeyProof = try proof(of: object, cipher, challenge: challenge)
+        report.keyCheckValue = proof.knownCheckValue
+        if permissions[.derive] == true {
+            report.substitute = KeyProof.substituteCheckValue(probe: proof.probe)
+        }
         return report
     }
 

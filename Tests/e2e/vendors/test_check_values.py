@@ -6,7 +6,7 @@ from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 from e2e.recovery.test_faulty_hsm import SHARES, enrol
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, KEY_WRAP, outcome
-from e2e.vendors.cms import BLOCK, STORED, connect
+from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
 from e2e.vendors.test_defaults import add, serve_from
 from e2e.vendors.test_own_objects import DES_CIPHERTEXT, DES_KEY, DES_PLAINTEXT, TRIPLE_DES, only
 from e2e.vendors.test_policies import TWO, hsms
@@ -87,3 +87,25 @@ def test_master_key_without_a_check_value_is_restored_from_a_backup(cluster):
     cluster.cli("keys", "purge", LABEL, "--yes")
     cluster.cli("backups", "restore", "cluster.backup", "--only", LABEL, *SHARES)
     assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_master_key_is_adopted_by_its_fingerprint(cluster):
+    def adopt(value):
+        return attempt(cluster, "master-keys", "adopt", LABEL, "--endpoint=hsm-a", f"--check-value={value}", "--yes")
+
+    def discovered():
+        (key,) = cluster.json("master-keys", "discover")["keys"]
+        return key
+
+    with direct(cluster, "hsm-a") as token:
+        token.create(LABEL, **TRIPLE_DES, VALUE=DES_KEY, DERIVE=True, EXTRACTABLE=True)
+    fingerprint = discovered()["kcv"]
+    for value in "4EBA73", "?00000":
+        status, text = adopt(value)
+        assert status != 0 and f"give its fingerprint '{fingerprint}'" in text
+    assert [adopt(fingerprint)[0] for _ in range(2)] == [0, 0]
+    assert (cluster.holders(LABEL), reported(cluster, LABEL), discovered()["reading"]) == (list(TWO), None, "adopted")
+    cms = connect(cluster)
+    assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
+    assert outcome(unwrap, cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), "CMS MK 11") == "ACTION_PROHIBITED"

@@ -1,5 +1,5 @@
-// C_WrapKey needs both keys and the mechanism on one HSM. In a cluster of unlike HSMs, that may take another form of the
-// wrapping key or of the mechanism.
+// C_WrapKey needs both keys and the mechanism on one HSM. In a cluster of unlike HSMs, that may take another form of
+// the wrapping key or of the mechanism.
 
 internal import CCryptoki
 internal import ClusterModel

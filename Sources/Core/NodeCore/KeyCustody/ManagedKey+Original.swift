@@ -19,7 +19,12 @@ extension ManagedKey {
         guard let expected = generated?.proof else { return nil }
         switch reply {
         case .examined(let report):
-            return expected.knownCheckValue.flatMap { known in report.keyCheckValue.map { $0 == known } }
+            if let known = expected.knownCheckValue, let found = report.keyCheckValue {
+                return found == known
+            }
+            // The substitute of a generated key comes from another challenge.
+            guard let imported = importedCheckValue, KeyProof.isSubstitute(imported) else { return nil }
+            return report.substitute.map { $0 == imported }
         case .hsm(.foreignKey(_, let proof, _)): return proof.matches(expected)
         default: return nil
         }

@@ -59,8 +59,10 @@ extension ClusterKeys {
         for object in [original] + others {
             switch await call(request.endpoint, .examine(object), within: DiscoveryLimits.call) {
             case .success(.examined(let report)):
-                if report.keyCheckValue == request.checkValue { return report }
-                otherCheckValue = otherCheckValue ?? report.keyCheckValue
+                let found: String? =
+                    KeyProof.isSubstitute(request.checkValue) ? report.substitute : report.keyCheckValue
+                if found == request.checkValue { return report }
+                otherCheckValue = otherCheckValue ?? found
             case .success: throw unexpected(requestID)
             case .failure(let failure) where failure.kind == .keyNotFound || failure.isPolicyRefusal: continue
             case .failure(let failure):
@@ -83,7 +85,7 @@ extension ClusterKeys {
         ManagementError(
             .labelTaken,
             detail: """
-                \(key.label) has the check value \(key.generated?.proof.knownCheckValue ?? "(none)") in the cluster, \
+                \(key.label) has the check value \(key.generated?.proof.keyCheckValue ?? "(none)") in the cluster, \
                 but the key with this label on \(name) has \(checkValue).
                 """,
             whatToDo: """

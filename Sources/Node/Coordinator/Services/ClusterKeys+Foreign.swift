@@ -141,14 +141,14 @@ extension ClusterKeys {
             reading: Self.reading(object.label, numbering))
         switch await call(name, .examine(foreign), within: DiscoveryLimits.call) {
         case .success(.examined(let report)):
-            key.kcv = report.keyCheckValue
+            key.kcv = report.identifyingValue
             key.algorithm = report.algorithm?.displayName
         case .success: key.error = "unexpected response"
         case .failure(let failure): key.error = failure.detail
         }
         let label = DecoratedLabel.plain(object.label)
         let isAdopted = catalog.masterKeysInOrder.contains {
-            $0.label == label && $0.state == .usable && $0.generated?.proof.keyCheckValue == key.kcv
+            $0.label == label && $0.state == .usable && key.kcv.map($0.has(checkValue:)) == true
         }
         if isAdopted { key.reading = "adopted" }
         return key
@@ -189,12 +189,19 @@ extension ClusterKeys {
             throw ManagementError(
                 .foreignKeyUnknown, detail: "\(request.endpoint): \(reason).", requestID: requestID)
         }
-        guard let checkValue = report.keyCheckValue else {
-            throw ManagementError(
-                .componentRefused,
-                detail: "\(request.endpoint) can neither compute nor report the check value of this key.",
-                whatToDo: "Nothing was adopted. Allow the key to encrypt, or import it from its components.",
-                requestID: requestID)
+        let checkValue: String = report.identifyingValue ?? "(none)"
+        if KeyProof.isSubstitute(checkValue) {
+            let isSupported: Bool = await onLoop { $0.snapshot.commonVersion >= KeyProof.substituteVersion }
+            guard isSupported, checkValue == request.checkValue else {
+                throw ManagementError(
+                    .componentRefused,
+                    detail: "\(request.endpoint) can neither compute nor report the check value of this key.",
+                    whatToDo: "Nothing was adopted. "
+                        + (isSupported
+                            ? "If you are sure that it is the right key, give its fingerprint '\(checkValue)' instead."
+                            : "Upgrade all nodes first."),
+                    requestID: requestID)
+            }
         }
         guard checkValue == request.checkValue else {
             throw ManagementError(

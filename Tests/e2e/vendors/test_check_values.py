@@ -3,7 +3,9 @@
 import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
+from e2e.recovery.installation import await_ownership, restore
 from e2e.recovery.test_faulty_hsm import SHARES, enrol
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, KEY_WRAP, outcome
 from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
@@ -109,3 +111,23 @@ def test_master_key_is_adopted_by_its_fingerprint(cluster):
     cms = connect(cluster)
     assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
     assert outcome(unwrap, cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), "CMS MK 11") == "ACTION_PROHIBITED"
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_recovered_master_key_reaches_an_hsm_that_computes_check_values(cluster):
+    def quarantined():
+        return [key["label"] for key in (cluster.try_json("master-keys", "recover", "--check") or {}).get("left", [])]
+
+    cluster.json("backups", "save", "old.backup")
+    enrol(cluster)
+    with cluster.application() as session:
+        unwrap(session, session.create("wrapping", **AES, VALUE=BLOCK, UNWRAP=True), LABEL)
+    cluster.json("backups", "save", "new.backup")
+    restore(cluster, cluster.folder / "old.backup")
+    await_ownership(cluster, "read-only")
+    wait_for("the quarantine", lambda: LABEL in quarantined())
+    assert LABEL in cluster.json("master-keys", "recover", "--yes")["recovered"]
+    cluster.json("endpoints", "take-over", "--all", "--yes")
+    cluster.cli("backups", "restore", "new.backup", "--only", LABEL, *SHARES)
+    add(cluster, "soft")
+    assert cluster.holders(LABEL) == [*TWO, "soft"]

@@ -39,6 +39,13 @@ extension ManagedKey {
         application?.removedUses = remaining.isEmpty ? nil : remaining
     }
 
+    /// A key that was found on an HSM can have another substitute for its check value than in its backup, or none.
+    fileprivate func hasProof(of saved: ManagedKey) -> Bool {
+        let proofs: [KeyProof?] = [generated?.proof, saved.generated?.proof]
+        let hasSubstitute: Bool = proofs.contains { KeyProof.isSubstitute($0?.keyCheckValue ?? "") }
+        return hasSubstitute ? proofs[0]?.probe == proofs[1]?.probe : proofs[0] == proofs[1]
+    }
+
     /// Whether this application key has returned to the catalog. Only then is its label on the HSMs recorded.
     package var wasRecovered: Bool { application != nil && labelText != nil }
 
@@ -102,7 +109,7 @@ extension Catalog {
         throws(CatalogRefusal)
     {
         let known = keys[saved.operation]
-        guard known == nil || known?.generated?.proof == saved.generated?.proof, known?.state != .pending
+        guard known.map({ $0.hasProof(of: saved) && $0.state != .pending }) ?? true
         else {
             throw .rule(
                 .conflict, "The backup holds a different key than the cluster's \(quotedName(of: saved)).",

@@ -168,6 +168,12 @@ extension ClusterRecovery {
                 key.addFound(identity, on: name, proof, isExtractable: isExtractable, at: now)
             else { throw EndpointFailure(.keyMismatch, detail: "the replica on \(name) is a different key") }
         }
+        // An HSM that is added later may compute the check value, which would contradict an empty one.
+        if let proof = key.generated?.proof, proof.keyCheckValue.isEmpty,
+            node.commonVersion >= KeyProof.substituteVersion
+        {
+            key.generated?.proof.keyCheckValue = KeyProof.substituteCheckValue(probe: proof.probe)
+        }
         return key
     }
 

@@ -10,6 +10,8 @@ package struct TemplateDefaults: Hashable, Sendable, Codable {
         package static let derived: Origin = Origin(rawValue: 3)
         /// Some tokens pass the protection of the base key on.
         package static let derivedFromReadable: Origin = Origin(rawValue: 4)
+        /// Marks the row of `separatesUses`, which earlier token hosts ignore.
+        fileprivate static let separation: Origin = Origin(rawValue: 5)
 
         package var rawValue: UInt8
 
@@ -64,6 +66,11 @@ package struct TemplateDefaults: Hashable, Sendable, Codable {
             ObjectAttribute(Self.types[$0], row.values >> $0 & 1 == 1)
         }
     }
+
+    /// Whether a secret key whose template names CKA_WRAP or CKA_DECRYPT does not get the other by default.
+    package var separatesUses: Bool { rows.contains { $0.origin == .separation } }
+
+    package mutating func separateUses() { rows.append(Row(.separation, CKO.SECRET_KEY, isRSA: false)) }
 
     /// Adds the kinds of key that only `other` has.
     package mutating func complete(with other: TemplateDefaults) {

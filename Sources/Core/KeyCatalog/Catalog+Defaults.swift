@@ -16,9 +16,12 @@ extension Catalog {
     package var templateDefaults: [String: TemplateDefaults] {
         let present: [EndpointRecord] = presentEndpoints.compactMap { endpoints[$0] }
         let measured: [RecordedDefaults] = present.compactMap(\.templateDefaults).sorted { $0.rank < $1.rank }
+        let separating: [EndpointRecord] = present.filter { $0.profile?.has(.noWrapWithDecrypt) == true }
+        let separatesUses: Bool = separating.contains { $0.templateDefaults == measured.first }
         // An HSM that exchanges no keys gets no trials.
         guard let oldest = measured.first,
             measured.contains(where: { $0.defaults != oldest.defaults || $0.revision != oldest.revision })
+                || separatesUses && separating.count < present.count
                 || present.contains(where: { $0.profile?.level == .keeps })
         else { return [:] }
         var common: TemplateDefaults = TemplateDefaults()
@@ -29,6 +32,7 @@ extension Catalog {
             result[endpoint.name.rawValue] =
                 own?.defaults == oldest.defaults
                 ? TemplateDefaults() : common.differences(from: own?.defaults ?? TemplateDefaults())
+            if separatesUses { result[endpoint.name.rawValue]?.separateUses() }
         }
     }
 

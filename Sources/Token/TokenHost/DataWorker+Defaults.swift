@@ -186,7 +186,13 @@ extension DataWorker {
         let inherits: Bool =
             row.map { MechanismTable.inheritingDerivations.contains($0.type) } == true
         let objectClass: UInt64 = template[.objectClass].map { UInt64($0.rawValue) } ?? CKO.SECRET_KEY
-        return defaults.attributes(origin, objectClass, isRSA: keyType == CKK.RSA).filter {
+        var usual: [ObjectAttribute] = defaults.attributes(origin, objectClass, isRSA: keyType == CKK.RSA)
+        if defaults.separatesUses, objectClass == CKO.SECRET_KEY,
+            template[.wrap] == true || template[.decrypt] == true
+        {
+            usual.set(ObjectAttribute(expendableUse(wraps: template[.wrap] == true), false))
+        }
+        return usual.filter {
             !template.types.contains(AttributeType(UInt($0.type))) && !(inherits && $0.removesProtection)
                 && (objectClass == CKO.SECRET_KEY || $0.value == [0] || possible.contains($0.type))
         }

@@ -105,3 +105,21 @@ def test_session_keys_keep_their_default_uses_when_such_an_hsm_is_added(cluster)
     for key in [*keys, wrapping]:
         assert len(cms.wrap(key, target)) == 24
         assert cms.use("Decrypt", "AES_ECB", key, cms.encrypt(key)) == BLOCK
+
+
+@hsms({"hsm-a": RULE})
+def test_added_hsm_does_not_let_a_wrapping_key_decrypt(cluster):
+    cms, template = connect(cluster), AES | {"WRAP": True}
+    master = cms.import_key("base", BLOCK, DERIVE=True)
+    add_model(cluster, "plain", "")
+    for name in "plain", "hsm-a":
+        serve_from(cluster, name, ["plain", "hsm-a"])
+        cms.find("a search waits for the directory")
+        derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16))
+        for key in (
+            cms.aes(TOKEN=False, WRAP=True),
+            cms("C_CreateObject", template | {"VALUE": BLOCK}, Words()),
+            cms("C_DeriveKey", derivation, master, template | {"VALUE_LEN": 16}, Words()),
+        ):
+            assert cms.flags(key, "WRAP", "DECRYPT") == [True, False]
+            assert outcome(cms.use, "Decrypt", "AES_ECB", key) == "KEY_FUNCTION_NOT_PERMITTED"

@@ -6,6 +6,9 @@ extension ApplicationKey {
     /// The command version from which a pending key can change to a proof by CMAC although it may not sign.
     package static let addedMACVersion: UInt64 = 21
 
+    /// The command version from which a pending master key of a partition can change to a proof by derivation.
+    package static let masterProofVersion: UInt64 = 22
+
     /// The use with which a secret key computes its proof.
     package var provingAttribute: UInt64? {
         chosenProof ?? kind?.descriptor.proof.uses.first(where: forReplicas.template.flag)
@@ -19,12 +22,15 @@ extension ApplicationKey {
         return key
     }
 
-    /// The same key with each proof that it can have, the preferred one first. A master key has no choice, because its
-    /// results are encryptions.
+    /// The same key with each proof that it can have, the preferred one first. A master key's results are encryptions,
+    /// so its only other proof is the derivation that HSMs in FIPS mode still allow with triple DES.
     package var proofChoices: [ApplicationKey] {
-        guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof,
-            masterAlgorithm == nil
-        else { return [self] }
+        guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof else { return [self] }
+        guard masterAlgorithm == nil else {
+            let derives: Bool =
+                cipher.isTripleDES && template.flag(CKA.DERIVE) && provingAttribute != CKA.DERIVE
+            return derives ? [self, proved(by: CKA.DERIVE)] : [self]
+        }
         var uses: [UInt64] = proof.uses.filter(template.flag)
         // A use is added only for a key that is useful without any of its own proofs.
         if uses.isEmpty || template.flag(CKA.WRAP) || template.flag(CKA.UNWRAP) {

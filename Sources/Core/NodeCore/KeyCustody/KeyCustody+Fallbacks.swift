@@ -14,6 +14,9 @@ extension KeyCustody {
         guard supportsChosenProofs, key.importedCheckValue == nil, let application = key.application else {
             return false
         }
+        guard application.masterAlgorithm == nil || commonVersion >= ApplicationKey.masterProofVersion else {
+            return false
+        }
         let refused: [UInt64?] = work.refusedProofs + [application.provingAttribute]
         let mayMAC: Bool =
             commonVersion >= ApplicationKey.addedMACVersion || application.template.flag(CKA.SIGN)

@@ -101,6 +101,8 @@ extension KeyCustody {
         if copy?.isUnderWay == true || verifiedPath(of: key, besides: name) != nil { return false }
         if copy?.isBlockedByTarget == true { return true }
         if copy?.wasTried == true, catalog.profile(of: name).has(.noTransportKey) { return true }
+        // An object is compared only if the key cannot be sent there, and this one has proved to be another key.
+        if case .comparing? = copy?.failedStage, copy?.failure?.failure.kind == .keyMismatch { return true }
         guard key.adopted != nil, key.sources.isEmpty || copy?.failure?.failure.isPolicyRefusal == true else {
             return false
         }

@@ -57,7 +57,12 @@ extension KeyCustody {
         guard !copy.isUnderWay else { return }
         // An attempt can fail once more while its discard is in the log. That says nothing about the next one.
         if copy.identity != generated.identity { copy = Copy() }
-        if let failure = copy.failure, moment.now < failure.retryAt { return }
+        if let failure = copy.failure, moment.now < failure.retryAt {
+            // A refused export is not repeated if the target has an original, so an adoption need not pause for it.
+            guard key.state == .pending, copy.failedStage == .exporting, failure.failure.isPolicyRefusal,
+                standingOriginal(of: key, on: target) != nil
+            else { return }
+        }
         guard hasRoomForCopy(on: target), key.state != .pending || !copy.isBlockedByTarget else { return }
         copy.isExpendable = false
         func begin(_ stage: Copy.Stage, _ request: EndpointRequest, isExtractable: Bool) {

@@ -58,7 +58,7 @@ extension ManagementError {
             let label = label.hasPrefix(ObjectLabel.prefix) ? "The new key" : label
             self.init(
                 .generationFailed,
-                detail: "\(label) was abandoned: \(reason). Its number will not be reused.",
+                detail: "\(label) was abandoned: \(reason). The cluster will not allocate its number again.",
                 whatToDo: reason.hasPrefix(EndpointFailure.fullReason) ? EndpointFailure.fullRemedy : nil,
                 requestID: requestID)
         case .nodeUnknown(let node):

@@ -29,14 +29,6 @@ extension Catalog {
             .sorted { $0.rank < $1.rank }.map(\.key)
     }
 
-    /// Whether some HSM can compute the check value of such a master key by reading a key that it has derived.
-    package func derivesCheckValue(of algorithm: KeyAlgorithm) -> Bool {
-        presentEndpoints.map(profile(of:)).contains {
-            $0.level == .derives && !$0.has(.noReadableKeys)
-                && $0.allows(.import, KeyVariant(master: algorithm))
-        }
-    }
-
     /// Why the endpoint cannot verify a replica of such a key; nil if it can.
     package func proofObstacle(to shape: KeyShape, on name: EndpointName) -> String? {
         guard let use = shape.proofUse, let reason = profile(of: name).obstacle(to: .use(use), shape.variant)

@@ -191,7 +191,6 @@ extension NodeLoop {
         // After this failure, the provider asks another HSM. One has computed the value that the template has.
         let needsCheckValue: Bool =
             key.template.value(CKA.CHECK_VALUE)?.isEmpty == false
-            || key.masterAlgorithm.map(snapshot.catalog.derivesCheckValue) == true
             || snapshot.commonVersion < KeyProof.substituteVersion
         call(endpoint, .packageObject(packaging), deadline: Self.packaging) { result in
             let imported = result.flatMap { reply -> Result<ClientRequest, EndpointFailure> in
@@ -202,8 +201,8 @@ extension NodeLoop {
                     return .success(request)
                 }
                 let detail: String =
-                    "the HSM cannot tell the check value of this master key, which is required if another HSM can, "
-                    + "or until all nodes are upgraded"
+                    "the HSM cannot tell the check value of this master key, which is required if the template has "
+                    + "one, or until all nodes are upgraded"
                 return .failure(EndpointFailure(.keyNotExtractable, detail: detail))
             }
             self.queue.async { done(imported) }

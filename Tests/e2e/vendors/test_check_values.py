@@ -7,7 +7,7 @@ from e2e.recovery.installation import await_ownership, restore
 from e2e.recovery.test_faulty_hsm import SHARES, enrol
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Mechanism, Words
-from e2e.support.session import AES, KEY_WRAP, outcome
+from e2e.support.session import AES, KEY_WRAP, Session, outcome
 from e2e.vendors.cms import BLOCK, STORED, attempt, connect, direct
 from e2e.vendors.test_defaults import add, serve_from
 from e2e.vendors.test_own_objects import DES_CIPHERTEXT, DES_KEY, DES_PLAINTEXT, TRIPLE_DES, only
@@ -131,3 +131,37 @@ def test_recovered_master_key_reaches_an_hsm_that_computes_check_values(cluster)
     cluster.cli("backups", "restore", "new.backup", "--only", LABEL, *SHARES)
     add(cluster, "soft")
     assert cluster.holders(LABEL) == [*TWO, "soft"]
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_drained_hsm_that_could_tell_the_check_value_prevents_no_import(cluster):
+    cms = connect(cluster)
+    wrapping = cms.import_key("wrapping", BLOCK, UNWRAP=True)
+    add(cluster, "soft")
+    cluster.json("endpoints", "drain", "soft", "--yes")
+    cms.find("a search waits for the directory")
+    assert cms.use("Decrypt", "DES3_ECB", unwrap(cms, wrapping, LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
+
+
+@hsms(dict.fromkeys(TWO, "no-des-encrypt"))
+def test_partition_gets_triple_des_master_keys_where_they_only_derive(cluster):
+    slot, template = cluster.add_partition("cms"), TRIPLE_DES | STORED | {"ENCRYPT": True, "DERIVE": True}
+    with cluster.module() as module:
+        cms = Session(module, slot, "cms")
+        wrapping = cms.create("wrapping", **AES, VALUE=BLOCK, UNWRAP=True)
+        wrapped, names = aes_key_wrap(BLOCK, DES_KEY), [{"LABEL": f"CMS MK 1{n}".encode()} for n in range(2)]
+        imported = cms("C_UnwrapKey", KEY_WRAP, wrapping, wrapped, template | names[0], Words())
+        generated = cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template | names[1], Words())
+        how = Mechanism("DES3_ECB_ENCRYPT_DATA", (DES_PLAINTEXT[:8] * 2, 16))
+        readable = AES | {"VALUE_LEN": 16, "SENSITIVE": False, "EXTRACTABLE": True}
+        values = [cms.get(cms("C_DeriveKey", how, key, readable, Words()), "VALUE") for key in (imported, generated)]
+    assert values[0] == DES_CIPHERTEXT[:8] * 2 != values[1]
+
+
+@hsms(TWO)
+def test_adoption_beside_a_different_key_is_not_left_to_time_out(cluster):
+    for name, value in zip(TWO, (DES_KEY, DES_KEY[::-1]), strict=True):
+        with direct(cluster, name) as token:
+            token.create(LABEL, **TRIPLE_DES, VALUE=value, DERIVE=True, EXTRACTABLE=False)
+    status, text = attempt(cluster, "master-keys", "adopt", LABEL, "--endpoint=hsm-a", "--check-value=4EBA73", "--yes")
+    assert status != 0 and "is another key" in text and "the HSMs have refused the key" in text

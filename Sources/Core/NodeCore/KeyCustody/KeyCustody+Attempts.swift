@@ -57,7 +57,11 @@ extension KeyCustody {
     /// Higher is better: first by how many endpoints the key can reach, then independent HSMs before shared stores.
     private func rank(ofOrigin name: EndpointName, for key: ManagedKey) -> Int {
         let reach = catalog.reach(of: key.shape, from: name, among: catalog.presentEndpoints).count
-        return reach * 4 + (catalog.canBeSource(key, on: name) ? 2 : 0)
+        // The origin's proof is recorded, and an HSM that reveals derived keys can tell the real check value.
+        let tellsCheckValue: Bool =
+            KeyProof.isSubstitute(key.importedCheckValue ?? "")
+            && !catalog.profile(of: name).has(.noReadableKeys)
+        return reach * 8 + (tellsCheckValue ? 4 : 0) + (catalog.canBeSource(key, on: name) ? 2 : 0)
             + (catalog.endpoints[name]?.sharedStore == nil ? 1 : 0)
     }
 
@@ -125,6 +129,9 @@ extension KeyCustody {
                 operation, attempt.endpoint,
                 EndpointFailure(.keyMismatch, detail: "the imported key has another check value"))
         case .success(.proof(let proof)):
+            if let objection = lateObjection(toImporting: operation, proof) {
+                return recordGenerated(operation, .failKey(operation, reason: objection))
+            }
             recordGenerated(
                 operation,
                 .recordGenerated(

@@ -104,6 +104,10 @@ struct RefusedUseReport {
                     effect += "; no trial on \(limit.untried.listed()) has covered them"
                 }
             }
+            if limits.contains(where: { $0.keys.name == limit.keys.name && $0.keys.group != limit.keys.group }
+            ) {
+                effect += " (for the keys on \(limit.keys.group.holders.listed()))"
+            }
             list.add(
                 .usesRefused, .info,
                 cause: "in the latest trial, \(refusing) refused \(limit.calls); \(effect)",

@@ -79,8 +79,7 @@ final class DataClient: Sendable {
         var rules: SessionKeyRules = SessionKeyRules()
         /// The cluster has chosen CKA_SENSITIVE or restored the key, so the HSM may have overridden that attribute.
         var mayBeForcedSensitive: Bool = false
-        /// CKA_WRAP or CKA_DECRYPT, if the key has it by default on other HSMs, and this one allows only one of them.
-        var withheldUse: UInt64?
+        var expendableUse: ExpendableUse?
         /// The number of the request that created it.
         var request: UInt64?
     }
@@ -445,11 +444,12 @@ final class DataClient: Sendable {
     }
     func forget(_ object: UInt) { shared.change { $0.objects[object] = nil } }
     func noteFingerprint(of object: UInt) { shared.change { $0.objects[object]?.hasFingerprint = true } }
-    func noteChanges(_ changes: [WireAttribute], of object: UInt) {
+    func noteChanges(_ changes: [WireAttribute], of object: UInt, leaving use: ExpendableUse?) {
         shared.change { state in
             state.objects[object]?.publicKey?.removeAll { old in changes.contains { $0.type == old.type } }
             state.objects[object]?.publicKey? += changes
             state.objects[object]?.rules.apply(changes.flattened)
+            state.objects[object]?.expendableUse = use
         }
     }
     func setPackage(_ sealed: [UInt8], of object: UInt) {

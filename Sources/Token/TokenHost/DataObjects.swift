@@ -38,10 +38,11 @@ extension DataWorker {
         guard !requested.flag(CKA.TOKEN), requested.value(CKA.UNWRAP_TEMPLATE) == nil
         else { throw DataRefusal(.attributeReadOnly) }
         let sealed = try owned.sealedPackage.map { try repackage($0, changing: template) }
-        if template.isEmpty || !changes.types.isEmpty {
+        let use: ExpendableUse? = try applying(changes, to: owned) { changes in
+            guard template.isEmpty || !changes.types.isEmpty else { return }
             try run(owner(of: owned, client)) { try $0.session.setAttributes(changes, of: owned.handle) }
         }
-        client.noteChanges(template, of: number)
+        client.noteChanges(template, of: number, leaving: use)
         guard let sealed else { return .none }
         client.setPackage(sealed, of: number)
         return .bytes(sealed)
@@ -92,7 +93,7 @@ extension DataWorker {
         if case .copyObject(let reference, _) = operation {
             original = try? ownObject(reference, client).owned
         }
-        let made: [ObjectHandle] = try run(owner) { owner in
+        var made: CreatedObjects = try run(owner) { owner in
             do {
                 return try maker(owner)
             } catch let error as PKCS11Error where session == 0 && operation.suppliesValue {
@@ -100,19 +101,15 @@ extension DataWorker {
                 guard EndpointFailure(error, during: "").mayBeRefusal,
                     let copy = try? owner.session.copyStoredPublicKey(like: operation.templates[0].flattened)
                 else { throw error }
-                return [copy]
+                return CreatedObjects(handles: [copy])
             }
         }
-        let withheld: UInt64? =
-            switch operation {
-            case .copyObject: original?.withheldUse
-            // Without a package, the key cannot get to an HSM that would give it the use.
-            case .generateKey: nil
-            default: withheldUse
-            }
-        let records = zip(made, zip(operation.privacyOfMade, operation.templates)).map { handle, requested in
+        // Without a package, the key cannot get to an HSM that would give it the use.
+        if case .generateKey = operation, made.expendableUse?.isWithheld == true { made.expendableUse = nil }
+        let records = zip(made.handles, zip(operation.privacyOfMade, operation.templates)).map {
+            handle, requested in
             let template = requested.1.flattened
-            let index: Int = made.firstIndex(of: handle) ?? 0
+            let index: Int = made.handles.firstIndex(of: handle) ?? 0
             return DataClient.Owned(
                 handle: handle, session: session,
                 isPrivate: requested.0 ?? operation.objects.contains(where: client.isPrivate),
@@ -127,9 +124,9 @@ extension DataWorker {
                 provenance: provenance, lineage: lineage,
                 publicKey: operation.suppliesValue && template.number(CKA.CLASS) == CKO.PUBLIC_KEY
                     ? requested.1 : nil,
-                rules: self.rules(of: template, at: index, madeBy: operation, client),
+                rules: self.rules(of: template + made.defaults(at: index), madeBy: operation, client),
                 mayBeForcedSensitive: original?.mayBeForcedSensitive
-                    ?? hasAddedInsensitivity(at: index), withheldUse: withheld)
+                    ?? made.hasAddedInsensitivity(at: index), expendableUse: made.expendableUse)
         }
         return .handles(try register(records, in: owner, client), incarnation: service.incarnation)
     }
@@ -161,10 +158,10 @@ extension DataWorker {
 
     /// C_CreateObject, in the form that the HSM accepts.
     func create(_ template: Template, _ attributes: [ObjectAttribute], in owner: DataSession) throws
-        -> ObjectHandle
+        -> CreatedObjects
     {
         do {
-            return try withDefaults(.created, [template]) { try owner.session.createObject($0[0]) }
+            return try withDefaults(.created, [template]) { [try owner.session.createObject($0[0])] }
         } catch let error as PKCS11Error
             where error.returnValue == .attributeValueInvalid && attributes.number(CKA.CLASS) == CKO.DATA
             && template[.private] == true
@@ -172,19 +169,19 @@ extension DataWorker {
             // NSS has no private data objects. The token host hides the object from others by itself.
             var template: Template = template
             template[.private] = false
-            return try owner.session.createObject(template)
+            return CreatedObjects(handles: [try owner.session.createObject(template)])
         } catch let error as PKCS11Error where EndpointFailure(error, during: "").isPolicyRefusal {
             return try withDefaults(.created, [template]) {
                 guard let key = try tokenOperator().createByUnwrapping($0[0], attributes, in: &owner.session)
                 else { throw error }
-                return key
+                return [key]
             }
         }
     }
 
     func maker(
         _ operation: OperationWire.Operation, _ client: DataClient
-    ) throws -> (DataSession) throws -> [ObjectHandle] {
+    ) throws -> (DataSession) throws -> CreatedObjects {
         switch operation {
         case .derive(let reference, let wire, let wireTemplate):
             let (mechanism, base) = (try mechanism(wire, client), try find(reference, client))
@@ -221,17 +218,15 @@ extension DataWorker {
             let privateTemplate = try DataTranslation.sessionObject(
                 privateWire, CKO.PRIVATE_KEY)
             return { session in
-                let pair = try self.withDefaults(
-                    .generated, [publicTemplate, privateTemplate], by: mechanism
-                ) {
-                    try session.session.generateKeyPair(
+                try self.withDefaults(.generated, [publicTemplate, privateTemplate], by: mechanism) {
+                    let pair = try session.session.generateKeyPair(
                         mechanism, publicTemplate: $0[0], privateTemplate: $0[1])
+                    return [pair.publicKey, pair.privateKey]
                 }
-                return [pair.publicKey, pair.privateKey]
             }
         case .createObject(let wireTemplate):
             let template = try DataTranslation.sessionObject(wireTemplate)
-            return { [try self.create(template, wireTemplate.flattened, in: $0)] }
+            return { try self.create(template, wireTemplate.flattened, in: $0) }
         case .copyObject(let reference, var wireTemplate):
             let object = try find(reference, client, .objectHandle)
             // With a CKA_ID of the client's choice, the copy could pass for another object that it offers to the node.
@@ -240,7 +235,13 @@ extension DataWorker {
                 DataTranslation.sessionObject(copy: wireTemplate), of: client.owned(reference))
             // The copy inherits it, and SoftHSM rejects every attribute that follows CKA_MODIFIABLE false.
             if object.identity[.token] == false { template[.token] = nil }
-            return { [try $0.session.copyObject(object, changing: template)] }
+            return { owner in
+                var copies: [ObjectHandle] = []
+                let use: ExpendableUse? = try self.applying(template, to: client.owned(reference)) {
+                    copies = [try owner.session.copyObject(object, changing: $0)]
+                }
+                return CreatedObjects(handles: copies, expendableUse: use)
+            }
         default: throw DataRefusal(.functionNotSupported)
         }
     }

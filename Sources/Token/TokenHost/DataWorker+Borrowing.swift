@@ -29,7 +29,7 @@ extension DataWorker {
             throw DataRefusal(.functionNotSupported, OperationReply.separateSessions)
         }
         let template: Template = try DataTranslation.sessionObject(attributes)
-        let copy: ObjectHandle = try create(template, attributes.flattened, in: borrowed)
+        let copy: ObjectHandle = try create(template, attributes.flattened, in: borrowed).handles[0]
         borrowed.adopt([copy])
         return copy
     }

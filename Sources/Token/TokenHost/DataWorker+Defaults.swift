@@ -6,6 +6,17 @@ import TokenOperations
 // Makes session keys alike on HSMs of different makes. Only attributes that the application could have set itself are
 // added, and an HSM that refuses them keeps its own policy.
 
+/// New objects, with what the token host has added to their templates on the cluster's behalf.
+struct CreatedObjects {
+    var handles: [ObjectHandle]
+    var addedDefaults: [[ObjectAttribute]] = []
+    var expendableUse: ExpendableUse?
+
+    func defaults(at index: Int) -> [ObjectAttribute] { addedDefaults.dropFirst(index).first ?? [] }
+
+    func hasAddedInsensitivity(at index: Int) -> Bool { defaults(at: index).value(CKA.SENSITIVE) == [0] }
+}
+
 extension DataWorker {
     private static let checkValueBytes: Int = 3
 
@@ -18,23 +29,25 @@ extension DataWorker {
     /// - Parameters:
     ///   - templates: One, or the public and the private one of a pair.
     ///   - mechanism: The one that generates or derives the key.
-    func withDefaults<Value>(
+    func withDefaults(
         _ origin: TemplateDefaults.Origin, _ templates: [Template], by mechanism: Mechanism? = nil,
-        _ body: ([Template]) throws -> Value
-    ) throws -> Value {
-        (addedDefaults, withheldUse) = ([], nil)
+        _ body: ([Template]) throws -> [ObjectHandle]
+    ) throws -> CreatedObjects {
+        var created: CreatedObjects = CreatedObjects(handles: [])
         if let defaults = templateDefaults, !defaults.rows.isEmpty {
             let missing: [[ObjectAttribute]] = templates.map {
                 Self.missing(in: $0, defaults, origin, mechanism)
             }
-            addedDefaults = missing
+            created.addedDefaults = missing
             let uses: [[ObjectAttribute]] = missing.map { $0.filter { !$0.removesProtection } }
             let limits: [[ObjectAttribute]] = uses.map {
                 $0.filter { $0.type == CKA.SENSITIVE || $0.value == [0] }
             }
             let expendable: ObjectAttribute = ObjectAttribute(
-                Self.expendableUse(wraps: templates[0][.wrap] == true), true)
-            if templates.count == 1, missing[0].contains(expendable) { withheldUse = expendable.type }
+                ExpendableUse.type(wraps: templates[0][.wrap] == true), true)
+            if templates.count == 1, missing[0].contains(expendable) {
+                created.expendableUse = ExpendableUse(type: expendable.type, isWithheld: true)
+            }
             var tried: [[Template]] = [templates]
             for (additions, separates) in [
                 (missing, false), (uses, false), (missing, true), (uses, true), (limits, true),
@@ -45,9 +58,9 @@ extension DataWorker {
                 guard !tried.contains(completed) else { continue }
                 tried.append(completed)
                 do {
-                    let made: Value = try TemplateForms.create(completed, keepsLock: true, by: body)
-                    if !separates { withheldUse = nil }
-                    return made
+                    created.handles = try TemplateForms.create(completed, keepsLock: true, by: body)
+                    created.expendableUse?.isWithheld = separates
+                    return created
                 } catch let error as PKCS11Error {
                     let evidence: ErrorEvidence = ErrorEvidence(EndpointFailure(error, during: ""))
                     // A pair that fails the HSM's test of a use gives only a general error.
@@ -57,33 +70,8 @@ extension DataWorker {
                 }
             }
         }
-        return try TemplateForms.create(templates, keepsLock: true, by: body)
-    }
-
-    /// The use that a key does without on an HSM that refuses keys which wrap and decrypt.
-    /// - Parameter wraps: The application has asked for CKA_WRAP.
-    static func expendableUse(wraps: Bool) -> UInt64 { wraps ? CKA.DECRYPT : CKA.WRAP }
-
-    /// The provider takes a request that needs the withheld use to another HSM.
-    func checkWithheldUse(of owned: DataClient.Owned, as role: KeyRole, in operation: OperationWire.Operation)
-        throws(DataRefusal)
-    {
-        guard let withheld = owned.withheldUse else { return }
-        let isNeeded: Bool =
-            switch (role, operation) {
-            case (.key(let use, _), _): use == withheld
-            case (_, .copyObject(_, let changes)), (_, .setAttributes(_, let changes)):
-                changes.flattened.flag(withheld)
-            default: false
-            }
-        if isNeeded { throw .notPermitted(OperationReply.withheldUse) }
-    }
-
-    func reportWithheldUse(in results: inout [OperationReply.AttributeResult], _ owned: DataClient.Owned) {
-        guard let use = owned.withheldUse, !owned.rules.forbids(use) else { return }
-        for index in results.indices where results[index].type == use {
-            results[index] = .init(type: use, value: [1], isSensitive: false)
-        }
+        created.handles = try TemplateForms.create(templates, keepsLock: true, by: body)
+        return created
     }
 
     /// Reads an attribute of the base key only if the defaults depend on it.
@@ -97,11 +85,6 @@ extension DataWorker {
         return try ownSession().session.attribute(.sensitive, of: base) == false
             ? .derivedFromReadable : .derived
     }
-
-    /// What the latest creation has added to the template at this position on the cluster's behalf.
-    func defaultsAdded(at index: Int) -> [ObjectAttribute] { addedDefaults.dropFirst(index).first ?? [] }
-
-    func hasAddedInsensitivity(at index: Int) -> Bool { defaultsAdded(at: index).value(CKA.SENSITIVE) == [0] }
 
     /// Some HSMs allow only sensitive keys. That makes no difference to a key that is not extractable, or that
     /// another HSM can restore from its package, so the application reads what it would on any other route.
@@ -190,7 +173,7 @@ extension DataWorker {
         if defaults.separatesUses, objectClass == CKO.SECRET_KEY,
             template[.wrap] == true || template[.decrypt] == true
         {
-            usual.set(ObjectAttribute(expendableUse(wraps: template[.wrap] == true), false))
+            usual.set(ObjectAttribute(ExpendableUse.type(wraps: template[.wrap] == true), false))
         }
         return usual.filter {
             !template.types.contains(AttributeType(UInt($0.type))) && !(inherits && $0.removesProtection)
@@ -207,7 +190,7 @@ extension ObjectAttribute {
 
 extension Template {
     /// The additions come first, because SoftHSM rejects what follows CKA_MODIFIABLE false.
-    fileprivate func adding(_ additions: [ObjectAttribute]) -> Template {
+    func adding(_ additions: [ObjectAttribute]) -> Template {
         Template { result in
             for addition in additions {
                 result[AttributeKey<[UInt8]>(AttributeType(UInt(addition.type)))] = addition.value

@@ -20,10 +20,6 @@ final class DataWorker: RingWorker {
     private var own: DataSession?
     /// Replaces `own` for one request.
     var borrowed: DataSession?
-    /// The defaults for each template of the latest creation.
-    var addedDefaults: [[ObjectAttribute]] = []
-    /// `DataClient.Owned.withheldUse` of the latest creation.
-    var withheldUse: UInt64?
     /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
     private var handles: [ObjectReference: ObjectHandle] = [:]
     private let crashSlot = CrashReporter.Slot()
@@ -439,7 +435,7 @@ final class DataWorker: RingWorker {
                 hideSecrets(in: &results, owned.rules)
                 try hideForcedSensitivity(in: &results, of: object, owned)
                 try computeCheckValue(in: &results, of: object)
-                reportWithheldUse(in: &results, owned)
+                owned.expendableUse?.report(in: &results)
                 try reportDerivation(in: &results, of: object, owned)
             }
             return .attributes(results)
@@ -490,11 +486,11 @@ final class DataWorker: RingWorker {
             let make = try maker(.derive(base: base, wire, template: template), client)
             let own = try ownSession()
             let made = try make(own)
-            defer { for object in made { try? own.session.destroyObject(object) } }
-            var results: [OperationReply.AttributeResult] = try attributes(made[0], [CKA.VALUE])
+            defer { for object in made.handles { try? own.session.destroyObject(object) } }
+            var results: [OperationReply.AttributeResult] = try attributes(made.handles[0], [CKA.VALUE])
             if templateDefaults != nil {
-                hideSecrets(
-                    in: &results, rules(of: template.flattened, at: 0, madeBy: request.operation, client))
+                let completed: [ObjectAttribute] = template.flattened + made.defaults(at: 0)
+                hideSecrets(in: &results, rules(of: completed, madeBy: request.operation, client))
             }
             return .attributes(results)
         case .destroyObject(let reference):

@@ -97,7 +97,7 @@ extension DataWorker {
         for attribute in actual { content.template.set(attribute) }
         content.template.set(ObjectAttribute(CKA.EXTRACTABLE, true))
         let owner = try owner(of: owned, client)
-        copy.handle = try instantiate(content, in: owner)
+        copy.handle = try instantiate(content, in: owner).handles[0]
         _ = try register([copy], in: owner, client)
         return copy
     }

@@ -151,10 +151,11 @@ extension DataWorker {
         _ support: inout PackagingSupport, session: UInt64, _ client: DataClient
     ) throws -> OperationReply.Body {
         let owner = try owner(session, client)
-        var handles: [ObjectHandle] = []
+        var made: CreatedObjects = CreatedObjects(handles: [])
+        var handles: [ObjectHandle] { made.handles }
         func discard() {
             destroy(handles, in: owner)
-            handles = []
+            made.handles = []
         }
         defer { discard() }
 
@@ -164,7 +165,7 @@ extension DataWorker {
         let last = generation.templates.count - 1
         let requested = try DataTranslation.template(generation.template)[.extractable]
         if requested == nil, support.isExtractableByDefault == nil {
-            handles = try run(owner, maker(unlocked.operation, client))
+            made = try run(owner, maker(unlocked.operation, client))
             support.isExtractableByDefault =
                 try ownSession().session.attribute(.extractable, of: handles[last]) == true
             if support.isExtractableByDefault == false { discard() }
@@ -173,7 +174,7 @@ extension DataWorker {
         if handles.isEmpty {
             unlocked.template.removeAll { $0.type == CKA.EXTRACTABLE }
             unlocked.template.append(WireAttribute(CKA.EXTRACTABLE, bytes: [1]))
-            handles = try run(owner, maker(unlocked.operation, client))
+            made = try run(owner, maker(unlocked.operation, client))
         }
 
         var contents = try generation.templates.enumerated().map { index, template in
@@ -181,9 +182,11 @@ extension DataWorker {
         }
         contents[last].template.set(ObjectAttribute(CKA.EXTRACTABLE, isExtractable))
         // Without another destination, the key cannot get to an HSM that would give it the use.
-        if destinations.count == 1 { withheldUse = nil }
-        if let withheldUse { contents[last].template.set(ObjectAttribute(withheldUse, true)) }
-        if !isExtractable, hasAddedInsensitivity(at: last) {
+        let withheld: ExpendableUse? =
+            made.expendableUse?.isWithheld == true && destinations.count > 1 ? made.expendableUse : nil
+        if let withheld { contents[last].template.set(ObjectAttribute(withheld.type, true)) }
+        var use: ExpendableUse? = withheld ?? contents[last].defaultUse
+        if !isExtractable, made.hasAddedInsensitivity(at: last) {
             contents[last].template.set(ObjectAttribute(CKA.SENSITIVE, false))
         }
         contents[last].history.append(ObjectAttribute(CKA.NEVER_EXTRACTABLE, !isExtractable))
@@ -209,7 +212,11 @@ extension DataWorker {
         if try isLocked || !support.isVerified || !restrict() {
             // The provider gives up the original after an error, so restoring must be known to work.
             discard()
-            for content in contents { handles.append(try instantiate(content, in: owner)) }
+            for content in contents {
+                let restored: CreatedObjects = try instantiate(content, in: owner)
+                made.handles += restored.handles
+                use = restored.expendableUse
+            }
             support.isVerified = true
         }
         guard try isExtractable || ownSession().session.attribute(.extractable, of: handles[last]) == false
@@ -217,9 +224,9 @@ extension DataWorker {
             throw DataRefusal(.functionFailed)
         }
         let records = contents.indices.map {
-            contents[$0].record(handles[$0], session: session, sealed: sealed[$0], withheldUse: withheldUse)
+            contents[$0].record(handles[$0], session: session, sealed: sealed[$0], expendableUse: use)
         }
-        handles = []
+        made.handles = []
         return .packaged(
             try register(records, in: owner, client), incarnation: service.incarnation, packages: sealed)
     }
@@ -248,7 +255,7 @@ extension DataWorker {
             let kind = actual.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
             // Single DES is no type of token key, and has no CKA_VALUE_LEN.
             let fixedBytes: Int? = actual.number(CKA.KEY_TYPE) == CKK.DES ? 8 : kind?.fixedBytes
-            let expendable: UInt64 = Self.expendableUse(wraps: requested.flag(CKA.WRAP))
+            let expendable: UInt64 = ExpendableUse.type(wraps: requested.flag(CKA.WRAP))
             if requested.value(expendable) == nil { content.expendableUse = expendable }
             content.secretBytes = fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
         }

@@ -37,6 +37,11 @@ struct SessionKeyPackage: Codable {
         KeyProvenance(users: user.map { [UserGrant(name: $0, revision: revision ?? 0)] } ?? [])
     }
 
+    /// `expendableUse` of a copy that has all uses of the template.
+    var defaultUse: ExpendableUse? {
+        expendableUse.flatMap { template.flag($0) ? ExpendableUse(type: $0, isWithheld: false) : nil }
+    }
+
     /// The key as it was wrapped for an endpoint.
     func wrappedKey(for endpoint: String) -> WrappedKey? {
         guard var key = wrapped?[endpoint] else { return nil }
@@ -61,7 +66,7 @@ struct SessionKeyPackage: Codable {
         sameEncryptedKey = same
     }
 
-    func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8], withheldUse: UInt64?)
+    func record(_ handle: ObjectHandle, session: UInt64, sealed: [UInt8], expendableUse: ExpendableUse?)
         -> DataClient.Owned
     {
         DataClient.Owned(
@@ -69,7 +74,7 @@ struct SessionKeyPackage: Codable {
             needsAuthentication: template.flag(CKA.ALWAYS_AUTHENTICATE), history: history,
             sealedPackage: sealed, unwrapTemplate: template.value(CKA.UNWRAP_TEMPLATE),
             provenance: provenance, rules: SessionKeyRules(template), mayBeForcedSensitive: true,
-            withheldUse: withheldUse)
+            expendableUse: expendableUse)
     }
 }
 
@@ -97,9 +102,9 @@ extension DataWorker {
         }
         try checkValidity(of: content, client)
         let owner = try owner(session, client)
-        let handle: ObjectHandle
+        let made: CreatedObjects
         do {
-            handle = try instantiate(content, in: owner)
+            made = try instantiate(content, in: owner)
         } catch {
             // The package is authentic, so another HSM may accept it.
             if (error as? PKCS11Error)?.isTransient == true { throw error }
@@ -110,10 +115,9 @@ extension DataWorker {
                 || content.wrapped != nil && content.wrappedKey(for: service.endpoint.rawValue) == nil
             throw DataRefusal(.functionNotSupported, isFinal ? OperationReply.unsupportedKey : nil)
         }
-        let numbers = try register(
-            [content.record(handle, session: session, sealed: sealed, withheldUse: withheldUse)], in: owner,
-            client)
-        return .handles(numbers, incarnation: service.incarnation)
+        let record: DataClient.Owned = content.record(
+            made.handles[0], session: session, sealed: sealed, expendableUse: made.expendableUse)
+        return .handles(try register([record], in: owner, client), incarnation: service.incarnation)
     }
 
     /// Throws if the package has been revoked.
@@ -143,7 +147,7 @@ extension DataWorker {
     }
 
     /// Creates the object on this HSM.
-    func instantiate(_ content: SessionKeyPackage, in owner: Monitor<DataSession>) throws -> ObjectHandle {
+    func instantiate(_ content: SessionKeyPackage, in owner: Monitor<DataSession>) throws -> CreatedObjects {
         var template = try DataTranslation.sessionObject(
             copy: content.template.map { WireAttribute($0.type, bytes: $0.value) })
         // When unwrapping, SoftHSM rejects every attribute that follows CKA_MODIFIABLE false.
@@ -157,32 +161,32 @@ extension DataWorker {
             throw DataRefusal(.functionNotSupported)
         }
         let transfer = try tokenOperator()
-        func unwrap(_ template: Template) throws -> ObjectHandle {
-            try run(owner) {
+        let use: ExpendableUse? = content.defaultUse
+        func unwrap(_ form: (template: Template, use: ExpendableUse?)) throws -> CreatedObjects {
+            let key: ObjectHandle = try run(owner) {
                 try transfer.unwrapSessionKey(
-                    wrapped, template: template, secretBytes: content.secretBytes,
+                    wrapped, template: form.template, secretBytes: content.secretBytes,
                     publicHalf: content.publicHalf, in: &$0.session)
             }
+            return CreatedObjects(handles: [key], expendableUse: form.use)
         }
-        var forms: [(template: Template, withheld: UInt64?)] = [(template, nil)]
+        var forms: [(template: Template, use: ExpendableUse?)] = [(template, use)]
         // Some HSMs allow only sensitive keys. If the value may be read, the provider gets it from another HSM.
         if template[.sensitive] == false, template[.extractable] == false || content.omitsSensitivity == true
         {
             template[.sensitive] = true
-            forms.append((template, nil))
+            forms.append((template, use))
         }
-        if let use = content.expendableUse, template[.wrap] == true, template[.decrypt] == true {
+        if let type = use?.type, template[.wrap] == true, template[.decrypt] == true {
             for var form in forms.map(\.template) {
-                form[AttributeKey<Bool>(AttributeType(UInt(use)))] = false
-                forms.append((form, use))
+                form[AttributeKey<Bool>(AttributeType(UInt(type)))] = false
+                forms.append((form, ExpendableUse(type: type, isWithheld: true)))
             }
         }
         for form in forms.dropLast() {
-            withheldUse = form.withheld
-            if let key = try unlessPolicyRefuses({ try unwrap(form.template) }) { return key }
+            if let made = try unlessPolicyRefuses({ try unwrap(form) }) { return made }
         }
-        withheldUse = forms[forms.count - 1].withheld
-        return try unwrap(forms[forms.count - 1].template)
+        return try unwrap(forms[forms.count - 1])
     }
 
     /// Whether the error concerns the session or the token, so that the request should be retried.

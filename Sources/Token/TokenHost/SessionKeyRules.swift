@@ -83,7 +83,7 @@ extension DataWorker {
         for (reference, role) in operation.keyRoles {
             guard let owned = client.owned(reference) else { continue }
             try owned.rules.check(role, in: operation)
-            try checkWithheldUse(of: owned, as: role, in: operation)
+            try owned.expendableUse?.check(role, in: operation)
             // A generated key is stored from its package, and does not become exportable.
             if case .offered = role, owned.packageOfOriginal == nil, owned.rules.forbids(CKA.EXTRACTABLE) {
                 throw DataRefusal(.keyUnextractable)
@@ -91,10 +91,9 @@ extension DataWorker {
         }
     }
 
-    /// The rules of a key that the operation has just created from the template at this position.
+    /// The rules of a key that the operation has just created from this template and its defaults.
     func rules(
-        of template: [ObjectAttribute], at index: Int, madeBy operation: OperationWire.Operation,
-        _ client: DataClient
+        of template: [ObjectAttribute], madeBy operation: OperationWire.Operation, _ client: DataClient
     )
         -> SessionKeyRules
     {
@@ -103,7 +102,7 @@ extension DataWorker {
             rules.apply(template)
             return rules
         }
-        var rules: SessionKeyRules = SessionKeyRules(template + defaultsAdded(at: index))
+        var rules: SessionKeyRules = SessionKeyRules(template)
         if let type = operation.mechanism?.type, MechanismTable.inheritingDerivations.contains(type) {
             for source in operation.objects { rules.apply(client.owned(source)?.rules.protection ?? []) }
         }

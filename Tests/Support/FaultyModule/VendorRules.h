@@ -110,14 +110,27 @@ static CK_RV vendor_C_CreateObject(S, TEMPLATE, CK_OBJECT_HANDLE *object) {
     return check_new_object(session, template, count) ?: unrestricted.C_CreateObject(session, template, count, object);
 }
 
+static int will_have(S, KEY, TEMPLATE, CK_ATTRIBUTE_TYPE use) {
+    return attribute_in(template, count, use) != NULL ? says(template, count, use, CK_TRUE)
+                                                      : object_has(session, key, use, CK_TRUE);
+}
+
+static CK_RV check_changes(S, KEY, TEMPLATE) {
+    int is_mixed = enforces(NO_WRAP_DECRYPT) && will_have(session, key, template, count, CKA_WRAP)
+        && will_have(session, key, template, count, CKA_DECRYPT);
+    return is_mixed ? CKR_TEMPLATE_INCONSISTENT : CKR_OK;
+}
+
 static CK_RV vendor_C_CopyObject(S, KEY, TEMPLATE, CK_OBJECT_HANDLE *copy) {
     if (enforces(NO_COPY) || enforces(GENERATE_ONLY)) return CKR_FUNCTION_NOT_SUPPORTED;
-    return unrestricted.C_CopyObject(session, key, template, count, copy);
+    return check_changes(session, key, template, count)
+        ?: unrestricted.C_CopyObject(session, key, template, count, copy);
 }
 
 static CK_RV vendor_C_SetAttributeValue(S, KEY, TEMPLATE) {
     if (enforces(NO_COPY)) return CKR_FUNCTION_NOT_SUPPORTED;
-    return unrestricted.C_SetAttributeValue(session, key, template, count);
+    return check_changes(session, key, template, count)
+        ?: unrestricted.C_SetAttributeValue(session, key, template, count);
 }
 
 static CK_RV vendor_C_DestroyObject(S, KEY) {

@@ -255,6 +255,7 @@ extension Library {
             case .session(let one): object = one
             }
             self.placeDependents(of: .session(object), in: view)
+            let kept: [WireAttribute] = try self.defaults(of: object, affectedBy: template, in: view)
             let done = try self.perform(
                 ProviderCall(session: object.owner, view: view, keys: [.session(object)])
             ) {
@@ -263,7 +264,7 @@ extension Library {
             }
             self.detachDependents(of: object)
             object.recipe.withLock { recipe in
-                recipe.template = recipe.template.changed(by: template)
+                recipe.template = recipe.template.changed(by: kept + template)
                 if case .bytes(let sealed) = done.reply.body {
                     recipe = .restore(sealed, template: recipe.template)
                 }

@@ -1,3 +1,4 @@
+internal import CCryptoki
 internal import ClusterModel
 internal import Failover
 internal import OperationWire
@@ -13,6 +14,27 @@ extension Library {
         let snapshot = SessionObject(
             handle: object.handle, owner: object.owner, recipe: object.recipe.withLock { $0 })
         forEachReachableObject { $0.recipe.withLock { $0.replace(object, with: snapshot) } }
+    }
+
+    /// Call before changing an object's attributes. The default of CKA_DECRYPT can depend on CKA_WRAP, so a key that
+    /// is recreated from its changed template could gain or lose that use.
+    /// - Returns: What the template of the recipe has to name from now on.
+    func defaults(of object: SessionObject, affectedBy changes: [WireAttribute], in view: DirectoryView)
+        throws(Refusal) -> [WireAttribute]
+    {
+        let recipe: Recipe = object.recipe.withLock { $0 }
+        switch recipe {
+        case .derive, .unwrap, .create: break
+        case .copy, .restore, .generated: return []
+        }
+        guard let wraps = changes.bool(CKA_WRAP), wraps != (recipe.template.bool(CKA_WRAP) == true),
+            (recipe.template + changes).bool(CKA_DECRYPT) == nil,
+            case .value(let bytes)? = try attributes(
+                of: object, [CKA.DECRYPT], session: object.owner, in: view
+            ).first
+        else { return [] }
+        // Only a key with both uses or neither differs from what such a default would give.
+        return bytes == [wraps ? 1 : 0] ? [WireAttribute(CKA.DECRYPT, bytes: bytes)] : []
     }
 
     /// Call after removing the objects of a closed session. Those that recipes still use are recreated on demand.

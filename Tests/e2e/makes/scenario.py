@@ -6,13 +6,15 @@ import time
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
+from cryptography.hazmat.primitives.keywrap import aes_key_wrap
+
 from e2e.makes import tokens
 from e2e.makes.alone import creation
-from e2e.makes.calls import CALLS, DATA, DEFAULTED, NO_INPUT, SPARSE, WRONG
+from e2e.makes.calls import CALLS, DATA, DEFAULTED, NO_INPUT, SPARSE, WRONG, Call
 from e2e.makes.variants import MASTER, RSA2048, UNUSUAL, Key, Secret
 from e2e.support.commands import rounds
 from e2e.support.cryptoki import OK, Words
-from e2e.support.session import KEY_GENERATION, check_value, software_encrypt
+from e2e.support.session import AES, KEY_GENERATION, check_value, software_encrypt
 
 MINIMUM_REPLICAS = 2
 STEPS = "generate", "import", "export"
@@ -48,6 +50,7 @@ class Scenario:
         self.cluster, self.makes, self.variants = cluster, makes, variants
         self.names, self.session = cluster.endpoints, None
         self.requests, self.reports, self.master, self.defaults = [], {}, None, set()
+        self.default_uses = set()
         self.phase, self.violations, self.counts = "start", defaultdict(list), Counter()
 
     def violate(self, what, detail):
@@ -260,6 +263,33 @@ class Scenario:
         if len(self.defaults) > 1:
             self.violate(f"the defaults of {DEFAULTED} vary", " or ".join(sorted(self.defaults)))
 
+    def check_default_uses(self):
+        """A key can wrap and decrypt if it says so, although some HSMs allow a key only one of these uses."""
+        template = AES | {"VALUE": DATA[:16], "EXTRACTABLE": True}
+        if not (key := creation(lambda session: session("C_CreateObject", template, Words()), self.session)[1]):
+            return
+        importers = [make for name in self.names if (make := self.makes[name]).can(MASTER, "import")]
+        ordinary = [make for make in importers if "no-wrap-decrypt" not in make.quirks]
+        calls = {
+            "WRAP": (
+                Call("derive and wrap", lambda session, key: session.wrap(key, key) == aes_key_wrap(*[DATA[:16]] * 2)),
+                ordinary,
+            ),
+            "DECRYPT": (
+                Call("CKM_AES_ECB decrypt", lambda session, key: session.use("Decrypt", "AES_ECB", key, text) == DATA),
+                importers,
+            ),
+        }
+        text, flags = software_encrypt(DATA[:16], DATA), self.session.flags(key, *calls)
+        self.default_uses.add(str(flags))
+        for (use, (call, makes)), is_set in zip(calls.items(), flags, strict=True):
+            code, is_possible = call.outcome(self.session, key), any(make.can(MASTER, call.name) for make in makes)
+            if code == WRONG or (code == OK and not is_set) or (code != OK and is_set and is_possible):
+                self.violate("a default use is not what the key says", f"{use} is {is_set}: {code}")
+        self.session("C_DestroyObject", key)
+        if len(self.default_uses) > 1:
+            self.violate("the default uses vary", " or ".join(sorted(self.default_uses)))
+
     def use(self, request, placements):
         for call in CALLS[request.variant.type]:
             if call.name not in request.reported:
@@ -283,6 +313,7 @@ class Scenario:
                 self.use(request, placements)
             self.use_new_session_keys()
             self.check_defaults()
+            self.check_default_uses()
             if self.master:
                 self.check_card_key()
             time.sleep(ROTATION_SECONDS)

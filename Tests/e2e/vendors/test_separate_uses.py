@@ -1,5 +1,7 @@
 """Some HSMs refuse a key that both wraps and decrypts."""
 
+from itertools import product
+
 import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
@@ -65,6 +67,16 @@ def test_default_omits_wrapping_only_for_the_type_that_needs_such_an_hsm(cluster
         assert cms.flags(key, "ENCRYPT", "DECRYPT", "WRAP", "UNWRAP") == [True] * 4
 
 
+@hsms(THREE | {"hsm-a": "no-des-encrypt", "hsm-c": RULE})
+def test_refused_use_is_reported_for_each_group_of_replicas(cluster):
+    cms, template = connect(cluster), {"TOKEN": True, "ENCRYPT": True, "DECRYPT": True}
+    for wraps in False, True:
+        cms("C_GenerateKey", Mechanism("DES3_KEY_GEN"), template | {"WRAP": wraps}, Words())
+    attempt(cluster, "endpoints", "qualify", "hsm-a", "--key-type=des-ede3")
+    groups = "(for the keys on hsm-a and hsm-b)", "(for the keys on hsm-a, hsm-b and hsm-c)"
+    wait_for("both groups", lambda: all(group in causes(cluster, "uses-refused") for group in groups))
+
+
 @hsms(TWO)
 def test_session_keys_keep_their_default_uses_when_such_an_hsm_is_added(cluster):
     cms, everyone = connect(cluster), [*TWO, "strict"]
@@ -123,3 +135,107 @@ def test_added_hsm_does_not_let_a_wrapping_key_decrypt(cluster):
         ):
             assert cms.flags(key, "WRAP", "DECRYPT") == [True, False]
             assert outcome(cms.use, "Decrypt", "AES_ECB", key) == "KEY_FUNCTION_NOT_PERMITTED"
+
+
+def changed_keys(cms, master, templates):
+    """Session keys of each origin after each change, with the uses that they have on an ordinary HSM."""
+    derivation = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16))
+    origins = {
+        "generated": lambda template: cms("C_GenerateKey", KEY_GENERATION, template | {"VALUE_LEN": 16}, Words()),
+        "created": lambda template: cms("C_CreateObject", template | {"VALUE": BLOCK}, Words()),
+        "derived": lambda template: cms("C_DeriveKey", derivation, master, template | {"VALUE_LEN": 16}, Words()),
+    }
+    for (origin, create), (template, *changes), copies in product(origins.items(), templates, (False, True)):
+        key, uses = create(AES | template), {"WRAP": True, "DECRYPT": True} | template
+        for change in changes:
+            if copies:
+                key = cms("C_CopyObject", key, change, Words())
+            else:
+                cms("C_SetAttributeValue", key, change)
+            uses |= change
+        yield f"{origin} {template}, then {'copied' if copies else 'set'} {changes}", key, uses
+
+
+def check_uses(cms, keys, is_strict=False):
+    target, seen, expected = cms("C_CreateObject", AES | {"VALUE": BLOCK, "EXTRACTABLE": True}, Words()), {}, {}
+    for name, key, uses in keys:
+        codes = [outcome(cms.wrap, key, target), outcome(cms.use, "Decrypt", "AES_ECB", key)]
+        # Which of two uses such an HSM lacks depends on the template.
+        if is_strict and all(uses.values()) and sorted(codes) == ["DEVICE_ERROR", "OK"]:
+            codes = ["OK", "OK"]
+        seen[name] = cms.flags(key, *uses), codes
+        expected[name] = [*uses.values()], ["OK" if use else "KEY_FUNCTION_NOT_PERMITTED" for use in uses.values()]
+    assert seen == expected
+
+
+def create_on(cluster, *origins):
+    busy = [f"{function} busy" for function in ("C_CreateObject", "C_GenerateKey")]
+    for name in *TWO, "strict":
+        cluster.order(name, *(["firmware 7"] if name == "strict" else []), *([] if name in origins else busy))
+
+
+def with_strict_hsm(cluster):
+    cms = connect(cluster)
+    master = cms.import_key("base", BLOCK, DERIVE=True)
+    add_model(cluster, "strict", RULE)
+    cms.aes(TOKEN=False)
+    wait_for("the storage key", lambda: all(len(one["replicas"]) == 3 for one in cluster.call("/v1/key-states")[1]))
+    return cms, master
+
+
+@hsms(TWO)
+def test_session_key_gets_its_default_use_back_when_it_loses_the_other(cluster):
+    def use(name):
+        serve_from(cluster, name, [*TWO, "strict"])
+        cms.find("a search waits for the directory")
+
+    (cms, master), no_wrap, no_decrypt = with_strict_hsm(cluster), {"WRAP": False}, {"DECRYPT": False}
+    templates = [
+        ({}, no_decrypt),
+        ({}, no_wrap),
+        ({}, no_decrypt | {"WRAP": True}),
+        ({}, no_decrypt, {"DECRYPT": True}),
+        ({}, no_wrap, no_decrypt, {"WRAP": True}),
+        ({"WRAP": True}, no_wrap),
+        ({"WRAP": True}, no_decrypt),
+        ({"DECRYPT": True}, no_decrypt),
+        (no_decrypt, {"DECRYPT": True}),
+    ]
+    keys = []
+    for origin in "hsm-a", "strict":
+        create_on(cluster, origin)
+        keys += [(f"{origin}: {name}", *rest) for name, *rest in changed_keys(cms, master, templates)]
+    create_on(cluster, *TWO, "strict")
+    check_uses(cms, keys)
+    use("strict")
+    # A key that is generated now cannot get to the others, so it has only the defaults of this HSM.
+    later = [key for key in changed_keys(cms, master, templates) if not key[0].startswith("generated")]
+    check_uses(cms, keys + later, is_strict=True)
+    use("hsm-a")
+    check_uses(cms, keys + later)
+
+
+@hsms(TWO)
+def test_change_that_gives_a_key_both_uses_goes_to_another_hsm(cluster):
+    cms, master = with_strict_hsm(cluster)
+    create_on(cluster, "strict")
+    both = {"WRAP": True, "DECRYPT": True}
+    templates = [both | {"WRAP": False}, both | {"DECRYPT": False}, {"WRAP": False}, {}]
+    keys = [cms("C_CreateObject", AES | {"VALUE": BLOCK} | template, Words()) for template in templates]
+    create_on(cluster, *TWO, "strict")
+    copies = [cms("C_CopyObject", key, both, Words()) for key in keys]
+    for key in keys:
+        cms("C_SetAttributeValue", key, both)
+    check_uses(cms, [(key, key, both) for key in keys + copies])
+    check_uses(cms, changed_keys(cms, master, [(template, both) for template in templates]))
+
+
+@hsms(dict.fromkeys(TWO, RULE))
+def test_recreated_key_does_not_gain_decryption_by_losing_wrapping(cluster):
+    cms = connect(cluster)
+    key = cms("C_CreateObject", AES | {"VALUE": BLOCK, "WRAP": True}, Words())
+    cms("C_SetAttributeValue", key, {"WRAP": False})
+    for name in TWO:
+        serve_from(cluster, name, list(TWO))
+        cms.find("a search waits for the directory")
+        check_uses(cms, [(name, key, {"WRAP": False, "DECRYPT": False})])

@@ -6,8 +6,9 @@ internal import Synchronization
 
 // The replicas of a cluster key are not alike: only sources are extractable, keys derived from them may inherit that,
 // and each HSM has a policy of its own. What one HSM refuses therefore goes to the others. The restrictions of a
-// cluster key's owner still hold, because every token host checks them before it calls the HSM. Only the HSM checks
-// those of a session key, and some HSMs check less than others, so a refusal that they may have caused is final.
+// cluster key's owner still hold, because every token host checks them before it calls the HSM. With several makes, that
+// includes the uses and the protection of a session key. A refusal that its template may have caused is final, because
+// it would only be repeated, or overruled by an HSM that checks less.
 
 /// What a request does with its keys.
 struct KeyUse {
@@ -17,9 +18,9 @@ struct KeyUse {
         CKR.TEMPLATE_INCONSISTENT,
         CKR.TEMPLATE_INCOMPLETE,
     ]
-    /// Restrictions whose effect the provider cannot predict.
+    /// Restrictions that only the HSM may check, and whose effect the provider cannot predict.
     private static let complexRestrictions: Set<UInt64> = [
-        CKA.ALLOWED_MECHANISMS, CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE,
+        CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE, CKA.DERIVE_TEMPLATE,
     ]
 
     /// The attribute that the first key needs, such as CKA_SIGN. Nil if the request only creates a key.
@@ -30,7 +31,7 @@ struct KeyUse {
     /// The protection of its keys can be the reason for rejecting the template of the new key.
     private var inheritsProtection: Bool = false
 
-    /// Nil if the operation neither computes with a key nor creates one.
+    /// Nil if the operation neither computes with a key, nor creates one, nor lets one wrap or decrypt.
     init?(_ operation: Operation) {
         switch operation {
         case .derive(_, let mechanism, let template), .deriveValue(_, let mechanism, let template):
@@ -46,6 +47,12 @@ struct KeyUse {
             guard let needed = function.permission else { return nil }
             permission = needed
         case .createObject, .generateKey, .generateKeyPair, .generatePackaged, .restore: permission = nil
+        case .copyObject(_, let changes), .setAttributes(_, let changes):
+            // Some HSMs refuse a key that wraps and decrypts. The refusal to weaken a key's protection stays final.
+            guard changes.bool(CKA_WRAP) == true || changes.bool(CKA_DECRYPT) == true,
+                changes.bool(CKA_SENSITIVE) != false, changes.bool(CKA_EXTRACTABLE) != true
+            else { return nil }
+            permission = nil
         default: return nil
         }
     }
@@ -63,8 +70,6 @@ struct KeyUse {
             return isFinal ? nil : .policy
         }
         guard isAboutTemplate || Classification.policyValues.contains(reply.returnValue),
-            keys.contains(where: { $0.dependsOnReplica })
-                || keys.enumerated().allSatisfy({ isPermitted($1, isFirst: $0 == 0) }),
             !keys.enumerated().contains(where: {
                 isRestricted($1, isFirst: $0 == 0, passesOnValue: $0 > 0 || derivesExtractableKey)
             })
@@ -72,28 +77,15 @@ struct KeyUse {
         return permission == CKA.DERIVE && !isAboutTemplate && !keys[0].isSessionKey ? .replica : .policy
     }
 
-    /// Whether the template of a session key allows this use, so that no default of the HSM can have prevented it.
-    private func isPermitted(_ key: KeySource, isFirst: Bool) -> Bool {
-        guard case .session(let object) = key, let permission else { return true }
-        let needed =
-            isFirst ? [permission] + (derivesExtractableKey ? [CKA.EXTRACTABLE] : []) : [CKA.EXTRACTABLE]
-        return needed.allSatisfy { type in object.requested { $0.bool(CK_ATTRIBUTE_TYPE(type)) } == true }
-    }
-
     /// Whether the template of a session key may forbid this use.
     private func isRestricted(_ key: KeySource, isFirst: Bool, passesOnValue: Bool) -> Bool {
         guard case .session(let object) = key else { return false }
-        let recipe = object.recipe.withLock { $0 }
-        if case .copy(let original, _) = recipe,
-            isRestricted(original, isFirst: isFirst, passesOnValue: passesOnValue)
-        {
+        func value(_ type: UInt64) -> Bool? { object.requested { $0.bool(CK_ATTRIBUTE_TYPE(type)) } }
+        if object.requested({ $0.first { Self.complexRestrictions.contains($0.type) } }) != nil {
             return true
         }
-        let template = recipe.template
-        if template.contains(where: { Self.complexRestrictions.contains($0.type) }) { return true }
-        if isFirst, let permission, template.bool(CK_ATTRIBUTE_TYPE(permission)) == false { return true }
-        return passesOnValue
-            && (template.bool(CKA_EXTRACTABLE) == false || template.bool(CKA_WRAP_WITH_TRUSTED) == true)
+        if isFirst, let permission, value(permission) == false { return true }
+        return passesOnValue && (value(CKA.EXTRACTABLE) == false || value(CKA.WRAP_WITH_TRUSTED) == true)
     }
 }
 
@@ -103,13 +95,5 @@ extension SessionObject {
         let recipe = recipe.withLock { $0 }
         return recipe.operation(ObjectReference.placeholders(2)).flatMap(KeyUse.init)?
             .localRejection(in: reply, with: recipe.sources)
-    }
-}
-
-extension KeySource {
-    /// Whether it is a cluster key or was made from one.
-    fileprivate var dependsOnReplica: Bool {
-        guard case .session(let object) = self else { return true }
-        return object.recipe.withLock { $0.sources }.contains { $0.dependsOnReplica }
     }
 }

@@ -291,6 +291,9 @@ package struct CallEngine {
             // If the capable HSMs fail, that is an outage and not the fault of the request.
             errors.add(unsuitable: CallError(.deviceError), .low)
             routing.refused(on: route, at: now)
+        case .unsupportedKey:
+            errors.add(unsuitable: CallError(.deviceError), .low)
+            routing.ended(on: route, .unsuitable, at: now)
         case .failed(let outcome, let error):
             errors.latest = error ?? errors.latest
             if outcome.mayHaveLostObjects { staleKeys.insert(route) }

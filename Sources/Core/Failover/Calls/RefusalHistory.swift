@@ -33,6 +33,8 @@ struct RefusalHistory {
     }
 
     private var entries: [Entry] = []
+    /// The routes to the HSMs that can never serve the call with its session keys, and the error if none can.
+    private var unsupported: (routes: EndpointSet, error: CallError)?
     /// The routes that have lost a request or their HSM.
     private var broken: EndpointSet = EndpointSet()
 
@@ -73,6 +75,11 @@ struct RefusalHistory {
         }
         switch reply {
         case .predictedRefusal(let error): add(.record, error)
+        case .unsupportedKey(let error):
+            add(cause(of: error) ?? .request)
+            // A missing use says more than a missing key.
+            let best: CallError = error.reply == nil ? unsupported?.error ?? error : error
+            unsupported = (device.union(unsupported?.routes ?? EndpointSet()), best)
         case .unsuitable(_, let error, _) where error.reply?.isAboutDevice == true: add(.device, error)
         case .unsuitable(.isolatedError, let error, _) where error.reply != nil:
             add(cause(of: error) ?? .isolated, error)
@@ -136,10 +143,14 @@ struct RefusalHistory {
             error.reply = other
             return error
         }
-        guard !mayBlameRequest else { return error }
-        if capable.isEmpty, let predicted = entries.last(where: { $0.cause == .record })?.error {
-            return predicted
+        let predicted: CallError? = entries.last { $0.cause == .record }?.error
+        if let unsupported, error.failure == .deviceError,
+            call.candidates.subtracting(unsupported.routes).subtracting(routes(.record)).isEmpty
+        {
+            return predicted ?? unsupported.error
         }
+        guard !mayBlameRequest else { return error }
+        if capable.isEmpty, let predicted { return predicted }
         let mayBeServed: Bool =
             !unlike(lackingMechanism).isEmpty && !lackingKeys.union(lackingMechanism).isEmpty
         guard mayBeServed, error.isAboutRequest else { return error }

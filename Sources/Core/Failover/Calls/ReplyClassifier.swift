@@ -95,6 +95,9 @@ package enum ReplyClass: Sendable {
     case refused(CallError, Precedence)
     /// The HSM's capability record has predicted this refusal, and that of another HSM has not.
     case predictedRefusal(CallError)
+    /// The HSM can never have a session key of the call, or its use. That is an outage if another HSM can, and
+    /// otherwise this error.
+    case unsupportedKey(CallError)
     /// The router decides what follows.
     case failed(AttemptOutcome, CallError?)
 }
@@ -188,12 +191,16 @@ struct ReplyClassifier {
             return .unsuitable(.unsuitable, error, .normal)
         // This HSM cannot restore the key, for example because it was added later.
         case (.sessionKey, CKR.FUNCTION_NOT_SUPPORTED):
-            let isFinal: Bool = isLimitedByMechanism && reply.reason == OperationReply.unsupportedKey
-            return .unsuitable(.unsuitable, CallError(isFinal ? .missingMechanism : .deviceError), .low)
+            guard reply.reason == OperationReply.unsupportedKey else {
+                return .unsuitable(.unsuitable, CallError(.deviceError), .low)
+            }
+            return isLimitedByMechanism
+                ? .unsuitable(.unsuitable, CallError(.missingMechanism), .low)
+                : .unsupportedKey(CallError(.unsuitable))
         // The key has this use on other HSMs.
         case (_, CKR.KEY_FUNCTION_NOT_PERMITTED)
         where isFromHost && reply.reason == OperationReply.withheldUse:
-            return .unsuitable(.unsuitable, CallError(.deviceError), .low)
+            return .unsupportedKey(error)
         case (.operation, _) where reply.isLimitedToSession, (.streamBegin, _) where reply.isLimitedToSession:
             return .refused(error, .low)
         // The token host has been restarted.

@@ -34,6 +34,21 @@ package struct KeyWrapPaddingSplit: Sendable {
     package var groups: [EndpointName: UInt8] = [:]
 }
 
+/// What the removal of an endpoint does to CKM_AES_KEY_WRAP_PAD.
+package enum PaddingChange: Sendable {
+    /// The cluster changes to the padding of these endpoints.
+    case cluster([EndpointName])
+    /// These wrapping keys change to the padding of the HSMs that keep their replicas.
+    case keys([ManagedKey])
+}
+
+extension ManagedKey {
+    fileprivate var mayWrapWithPadding: Bool {
+        isInInventory && !isInternal && variant.kind == .aes
+            && (application?.template ?? template ?? []).flag(CKA.WRAP)
+    }
+}
+
 extension Catalog {
     /// An outage does not change the result.
     /// - Parameter mechanisms: The list of an endpoint, if it is known.
@@ -75,11 +90,42 @@ extension Catalog {
     package func wrappingKeys(outside split: KeyWrapPaddingSplit) -> [ManagedKey] {
         guard !split.others.isEmpty else { return [] }
         return keysInOrder.filter { key in
-            key.isInInventory && !key.isInternal && key.variant.kind == .aes
-                && (key.application?.template ?? key.template ?? []).flag(CKA.WRAP)
-                && key.verifiedEndpoints.contains(where: split.others.contains)
+            key.mayWrapWithPadding && key.verifiedEndpoints.contains(where: split.others.contains)
                 && isOutOfReach(key, of: split.serving)
         }
+    }
+
+    /// Nil if wrapped keys keep their format without this endpoint.
+    package func paddingChange(
+        removing name: EndpointName, mechanisms: (EndpointName) -> [MechanismDescription]?
+    ) -> PaddingChange? {
+        let names: [EndpointName] = presentEndpoints.filter { endpoints[$0]?.isEnrolled == true }
+        let before: KeyWrapPaddingSplit = keyWrapPaddingSplit(of: names, mechanisms: mechanisms)
+        guard !before.others.isEmpty, names.contains(name) else { return nil }
+        let after: KeyWrapPaddingSplit = keyWrapPaddingSplit(
+            of: names.filter { $0 != name }, mechanisms: mechanisms)
+        guard after.serving.allSatisfy(before.serving.contains) else { return .cluster(after.serving) }
+        let keys: [ManagedKey] = keysInOrder.filter { key in
+            guard key.replicas[name] != nil, key.mayWrapWithPadding else { return false }
+            var remaining: ManagedKey = key
+            remaining.replicas[name] = nil
+            return paddingGroup(of: remaining, in: after).map { $0 != paddingGroup(of: key, in: before) }
+                ?? false
+        }
+        return keys.isEmpty ? nil : .keys(keys)
+    }
+
+    /// The group of the HSMs that wrap with this key. Providers choose the oldest if the usual ones lack the key.
+    private func paddingGroup(of key: ManagedKey, in split: KeyWrapPaddingSplit) -> UInt8? {
+        let holders: [EndpointName] =
+            isOutOfReach(key, of: split.serving)
+            ? split.others.filter(key.verifiedEndpoints.contains) : split.serving
+        return oldest(of: holders).flatMap { split.groups[$0] }
+    }
+
+    private func oldest(of names: [EndpointName]) -> EndpointName? {
+        func rank(_ name: EndpointName) -> UInt64 { endpoints[name]?.templateDefaults?.rank ?? .max }
+        return names.min { rank($0) < rank($1) }
     }
 
     /// The recorded meaning while an HSM has it, and otherwise that of the oldest HSM. The first choice is RFC 5649 if
@@ -95,8 +141,7 @@ extension Catalog {
         let serving: [EndpointName] = enrolled.filter { endpoints[$0]?.wasInService == true }
         let candidates: [EndpointName] = serving.isEmpty ? enrolled : serving
         if candidates.contains(where: { found[$0] == recorded }) { return recorded }
-        func rank(_ name: EndpointName) -> UInt64 { endpoints[name]?.templateDefaults?.rank ?? .max }
-        return candidates.min { rank($0) < rank($1) }.flatMap { found[$0] }
+        return oldest(of: candidates).flatMap { found[$0] }
     }
 
     private func paddingEvidence(

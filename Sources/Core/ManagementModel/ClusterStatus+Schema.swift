@@ -85,6 +85,8 @@ extension EndpointStatus: DocumentedType {
         .member("missingKeys", "Usable master keys without a verified replica on the endpoint.", .minimum(0)),
         .member("profile", "The capability level: derives, encrypts, copies or keeps."),
         .member("abilities", "A description of the profile."),
+        .member(
+            "removalWarning", "How removing the endpoint changes the format of wrapped keys, if it does."),
     ]
 }
 

@@ -267,6 +267,7 @@ package struct EndpointStatus: Hashable, Sendable, Codable {
     package var routes: [NodeID]?
     /// Where the HSM is, if known.
     package var site: String?
+    package var removalWarning: String?
 
     package init(
         name: EndpointName, state: EndpointState, inService: Bool, tokenLabel: String? = nil,

@@ -5,6 +5,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap, aes_key_wrap_with_padding
 
+from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, outcome, software_encrypt
 from e2e.vendors.test_capabilities import causes
@@ -87,7 +88,9 @@ def test_keys_that_were_wrapped_with_either_padding_can_be_unwrapped(cluster):
         session.find("wrapping")
         assert outcome(use, invalid) == "WRAPPED_KEY_INVALID"
         serve_from(cluster, "soft", [])
-        cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
+        assert "removalWarning" not in cluster.endpoint("soft")
+        removal = cluster.cli("endpoints", "remove", "hsm-a", "--force", "--yes")
+        assert "warning: Without hsm-a, CKM_AES_KEY_WRAP_PAD moves to soft" in removal.stderr
         assert wrap() == other != usual
         add(cluster, "nss")
         assert wrap() == usual
@@ -102,6 +105,28 @@ def test_keys_that_were_wrapped_with_either_padding_can_be_unwrapped(cluster):
         serve_from(cluster, "nss", ["soft"])
         session.find("wrapping")
         assert [outcome(use, wrapped) for wrapped in (usual, other)] == ["OK", "DEVICE_ERROR"]
+
+
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": "no-aes192"}, change=with_two_sources)
+def test_removal_names_the_keys_whose_padding_it_changes(cluster):
+    def wrap(wrapping):
+        session.find("a search waits for the directory")
+        key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+        return session("C_WrapKey", PADDED, wrapping, key, Buffer(64))
+
+    add(cluster, "nss")
+    cluster.cli("endpoints", "qualify", "hsm-b", "--key-type=aes192", ok=None)
+    with cluster.application() as session:
+        keys = [session.aes(label, VALUE_LEN=length, WRAP=True) for label, length in [("kept", 16), ("moved", 24)]]
+        session.aes("cipher", VALUE_LEN=24, ENCRYPT=True)
+        before = [*map(wrap, keys)]
+        assert [name for name in ("hsm-a", "hsm-b", "nss") if "removalWarning" in cluster.endpoint(name)] == ["hsm-a"]
+        warning = "Without hsm-a, CKM_AES_KEY_WRAP_PAD may pad keys differently under 'moved' in partition default."
+        assert warning in cluster.cli("endpoints", "drain", "hsm-a").stderr
+        assert warning in cluster.json("endpoints", "remove", "hsm-a", "--yes")["removalWarning"]
+        assert [wrap(key) == wrapped for key, wrapped in zip(keys, before, strict=True)] == [True, False]
+        cluster.json("endpoints", "enable", "hsm-a")
+        wait_for("the usual padding", lambda: outcome(wrap, keys[1]) == "OK" and wrap(keys[1]) == before[1])
 
 
 @NSS

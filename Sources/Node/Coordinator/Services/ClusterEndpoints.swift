@@ -39,9 +39,7 @@ final class ClusterEndpoints: ServicePart {
             try await done(.drainEndpoint($0.parameters.name), to: $0.parameters.name, $0.id)
         }
         service.handle(API.enableEndpoint) { [self] in try await enable($0.parameters, $0.id) }
-        service.handle(API.removeEndpoint) { [self] in
-            try await done(.removeEndpoint($0.parameters, isForced: $0.body.force), to: $0.parameters, $0.id)
-        }
+        service.handle(API.removeEndpoint) { [self] in try await remove($0.parameters, $0.body, $0.id) }
         // No request ID, because each request asks for one more attempt.
         service.handle(API.retryLogin) { [self] in
             try await done(.retryLogin($0.parameters), to: $0.parameters, nil)
@@ -77,6 +75,16 @@ final class ClusterEndpoints: ServicePart {
             if status.state != .outOfService || .now >= end || Task.isCancelled { return status }
             try? await Task.sleep(for: EndpointCheckLimits.pause)
         }
+    }
+
+    private func remove(_ name: EndpointName, _ request: RemoveEndpoint, _ requestID: RequestID)
+        async throws(ManagementError) -> EndpointStatus
+    {
+        let warning: String? = await report().removalWarning(for: name)
+        var status: EndpointStatus = try await done(
+            .removeEndpoint(name, isForced: request.force), to: name, requestID)
+        status.removalWarning = warning
+        return status
     }
 
     /// Rejects a list of nodes that names one that would never open the endpoint, or that contradicts its site.

@@ -230,7 +230,21 @@ struct StatusReport {
             status.abilities = "\(profile)"
             status.restrictions = profile.restrictions
         }
+        status.removalWarning = removalWarning(for: name)
         return status
+    }
+
+    func removalWarning(for name: EndpointName) -> String? {
+        let calls: String
+        switch node.catalog.paddingChange(removing: name, mechanisms: { node.mechanisms(of: $0) }) {
+        case nil: return nil
+        case .cluster(let names): calls = "moves to \(names.listed()), which may pad keys differently"
+        case .keys(let keys): calls = "may pad keys differently under \(naming.summary(keys))"
+        }
+        return
+            "Without \(name), CKM_AES_KEY_WRAP_PAD \(calls). Keys that were wrapped with that mechanism may then "
+            + "be impossible to unwrap. Wrap them again with CKM_AES_KEY_WRAP_KWP while \(name) is in service; "
+            + "'hsmcluster endpoints enable \(name)' undoes a removal."
     }
 
     /// The state that every display shows for an endpoint.

@@ -93,18 +93,24 @@ extension Endpoints {
 
         func run() async throws {
             let access = try options.resolved()
-            try ask()
+            try await ask(access)
             try await Endpoints.change(
                 API.removeEndpoint, name, RemoveEndpoint(force: force), request, options, access: access)
         }
 
-        private func ask() throws {
+        private func ask(_ access: ManagementClientConfiguration) async throws {
             guard !yes else { return }
             guard Terminal.isInteractive else {
                 return try options.fail(
                     .usage(
                         "Removing an endpoint requires confirmation, but no terminal is available.",
                         whatToDo: "Run the command again with --yes."))
+            }
+            try await options.perform(access: access) { client throws(ManagementClientError) in
+                let endpoints: [EndpointStatus] = try await client.call(API.listEndpoints)
+                for endpoint in endpoints where endpoint.name == EndpointName(name) {
+                    Endpoints.warn(of: endpoint)
+                }
             }
             Terminal.note(
                 "Endpoint \(name.printable) will be removed from the cluster, and its replicas will "
@@ -131,5 +137,10 @@ extension Endpoints {
         case .json: Output.json(endpoint)
         case .text: print(Tables.endpoints([endpoint]))
         }
+        if endpoint.state == .drained || endpoint.state == .removed { warn(of: endpoint) }
+    }
+
+    fileprivate static func warn(of endpoint: EndpointStatus) {
+        if let warning = endpoint.removalWarning { Terminal.note("warning: \(warning.printable)") }
     }
 }

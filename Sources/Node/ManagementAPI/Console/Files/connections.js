@@ -3,7 +3,7 @@
 import { addConnection } from './add-connection.js'
 import { checkConnection } from './check-connection.js'
 import { h } from './dom.js'
-import { choice, explained, mark, panel, rowButton, table } from './parts.js'
+import { choice, explained, mark, notice, panel, rowButton, table } from './parts.js'
 import { requestDialog } from './request-dialog.js'
 import { may } from './session.js'
 import { state } from './state.js'
@@ -77,6 +77,7 @@ function remove(endpoint) {
     title: `Remove ${endpoint.name}`, path: path(endpoint, 'remove'), answer: 'Remove', kind: 'danger',
     content: [
       h('p', {}, 'The endpoint is removed from the cluster. Keys on its token are not deleted.'),
+      endpoint.removalWarning && notice('warn', endpoint.removalWarning),
       choice('checkbox', 'force', 'yes', 'Remove even if master keys fall below their minimum number of replicas'),
     ],
     body: (form) => ({ force: form.force === 'yes' }), done: () => `${endpoint.name} is removed.`,

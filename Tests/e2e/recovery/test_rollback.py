@@ -64,6 +64,24 @@ def test_a_lost_label_in_a_partition_gets_no_second_key(cluster):
         assert session.encrypt(session.key(lost)) == card
 
 
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, key=False)
+def test_check_says_that_a_master_key_needs_a_key_store(cluster):
+    def reason():
+        left = (cluster.try_json("master-keys", "recover", "--check") or {}).get("left", [])
+        return "".join(key["reason"] for key in left if key["label"] == label)
+
+    cluster.json("backups", "save", "old.backup")
+    cluster.json("key-stores", "add", "HSM")
+    label = cluster.json("master-keys", "generate", "--type=aes256", "--yes")["label"]
+    restore(cluster, cluster.folder / "old.backup")
+    await_ownership(cluster, "read-only")
+    wait_for("the advice", lambda: "needs an active key store" in reason())
+    cluster.json("key-stores", "add", "HSM")
+    assert "can be recovered" in reason()
+    assert label in cluster.json("master-keys", "recover", "--yes")["recovered"]
+
+
 @pytest.mark.long
 @pytest.mark.limit(600)
 @pytest.mark.cluster(nodes=1)

@@ -61,6 +61,10 @@ extension ClusterRecovery {
                 }
                 continue
             }
+            if request.check == true {
+                leave(await prospect(of: key, node))
+                continue
+            }
             if end == nil {
                 try await submit(.beginRecovery(fromCluster: request.fromCluster), id)
                 end = .now + Self.recoveryBudget
@@ -108,7 +112,17 @@ extension ClusterRecovery {
             return
                 "it has too few replicas to be identified while an HSM is unavailable; restore or remove that HSM"
         }
-        return request.check == true ? "quarantined; it can be recovered" : nil
+        return nil
+    }
+
+    /// What `--check` says about a key that belongs to this cluster. A master key needs a key store on the HSMs.
+    private func prospect(of key: QuarantinedKey, _ node: Node) async -> String {
+        guard node.catalog.activeKeyStore?.isSoftware != false,
+            node.catalog.keys[key.identity.operation] == nil,
+            (try? await newRecord(of: key, node, at: 0))?.master != nil
+        else { return "quarantined; it can be recovered" }
+        return
+            "quarantined; it needs an active key store on the HSMs first, see 'hsmcluster key-stores add --help'"
     }
 
     /// For each operation, the attempt with the most replicas, and of those the latest.

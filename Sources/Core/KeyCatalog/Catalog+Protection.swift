@@ -22,19 +22,37 @@ extension Sequence<ManagedKey> {
     package func objection(
         toImporting algorithm: KeyAlgorithm, checkValue: String, requestID: RequestID
     ) -> String? {
-        if algorithm.checkValuesOfZeroKey.contains(checkValue) { return "The key consists of zeros" }
-        let known = compactMap(\.master).first { key in
+        if algorithm.checkValuesOfZeroKey.contains(checkValue) { return ImportObjection.zeros }
+        let known: MasterKey? = possibleOriginals(of: algorithm, requestID: requestID).first {
+            $0.record.has(checkValue: checkValue)
+        }
+        return known.map {
+            ImportObjection.duplicate(of: $0.record)
+                + (KeyProof.isSubstitute(checkValue) ? "" : ", with the check value \(checkValue)")
+        }
+    }
+
+    /// The master keys that the key of this import must differ from.
+    package func possibleOriginals(of algorithm: KeyAlgorithm, requestID: RequestID) -> [MasterKey] {
+        compactMap(\.master).filter { key in
             if case .failed = key.state, key.lifecycle?.state != .compromised { return false }
             // A two-key triple DES key can also be written with three keys.
             let isSameCipher =
                 key.algorithm == algorithm || key.algorithm.isTripleDES && algorithm.isTripleDES
             return key.requestID != requestID && isSameCipher
-                && key.record.has(checkValue: checkValue)
         }
-        return known.map {
-            "The cluster has this key already: \($0.label)"
-                + (KeyProof.isSubstitute(checkValue) ? "" : ", with the check value \(checkValue)")
-        }
+    }
+}
+
+/// The texts of the objections to an import. One that comes after the import has begun is the reason of a failed key.
+package enum ImportObjection {
+    fileprivate static let zeros: String = "The key consists of zeros"
+    private static let duplicate: String = "The cluster has this key already: "
+
+    package static func duplicate(of key: ManagedKey) -> String { duplicate + key.label }
+
+    package static func isObjection(_ reason: String) -> Bool {
+        reason == zeros || reason.hasPrefix(duplicate)
     }
 }
 

@@ -297,6 +297,8 @@ extension ObjectOutcome {
                 CKR.DEVICE_MEMORY
             case .generationFailed(_, let reason) where reason.contains(KeyWrap.lengthReason):
                 CKR.ATTRIBUTE_VALUE_INVALID
+            case .generationFailed(_, let reason) where ImportObjection.isObjection(reason):
+                CKR.ACTION_PROHIBITED
             case .generationFailed(_, let reason):
                 EndpointFailure.refusedValue(in: reason) ?? CKR.DEVICE_ERROR
             case .hsmPolicy: CKR.ACTION_PROHIBITED

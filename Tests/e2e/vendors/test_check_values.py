@@ -16,6 +16,7 @@ from e2e.vendors.test_policies import TWO, hsms
 pytestmark = pytest.mark.short
 FIPS = "luna-fips no-des-encrypt no-check-value"
 LABEL = "CMS MK 10"
+REJECTED = "ACTION_PROHIBITED"
 
 
 def unwrap(cms, wrapping, label, value=DES_KEY):
@@ -35,9 +36,9 @@ def test_unwrapped_master_key_is_replicated_without_a_check_value(cluster):
     assert cms.use("Decrypt", "DES3_ECB", key, DES_CIPHERTEXT) == DES_PLAINTEXT
     assert cluster.holders(LABEL) == list(TWO)
     assert (reported(cluster, LABEL), cms.get(key, "CHECK_VALUE")) == (None, b"")
-    assert outcome(unwrap, cms, wrapping, "CMS MK 11") == "ACTION_PROHIBITED"
+    assert outcome(unwrap, cms, wrapping, "CMS MK 11") == REJECTED
     assert f"The cluster has this key already: {LABEL}" in cluster.read("node-1/log")
-    assert outcome(unwrap, cms, wrapping, "CMS MK 11", b"\1" * 24) == "ACTION_PROHIBITED"
+    assert outcome(unwrap, cms, wrapping, "CMS MK 11", b"\1" * 24) == REJECTED
     assert "The key consists of zeros" in cluster.read("node-1/log")
     unwrap(cms, wrapping, "CMS MK 12", DES_KEY[::-1])
     # This HSM computes the check value, which must not make its replica look damaged.
@@ -60,6 +61,31 @@ def test_check_value_comes_from_any_hsm_that_can_tell_it(cluster, label):
     assert reported(cluster, label) == "4EBA73"
     cms.generate("CMS MK 11", **only("DERIVE"))
     assert len(reported(cluster, "CMS MK 11")) == 6
+
+
+@hsms(dict.fromkeys(TWO, FIPS))
+def test_duplicate_is_recognized_if_only_one_of_the_keys_has_a_check_value(cluster):
+    def create(label, value):
+        return cms("C_CreateObject", TRIPLE_DES | STORED | only("DERIVE") | {"LABEL": label, "VALUE": value}, Words())
+
+    cms, other = connect(cluster), DES_KEY[::-1]
+    wrapping = cms.import_key("wrapping", BLOCK, UNWRAP=True)
+    unwrap(cms, wrapping, LABEL)
+    create(b"CMS MK 11", other)
+    assert outcome(create, b"CMS MK 12", DES_KEY) == outcome(unwrap, cms, wrapping, "CMS MK 13", other) == REJECTED
+    for label in LABEL, "CMS MK 11":
+        assert f"The cluster has this key already: {label}" in cluster.read("node-1/log")
+    assert [key["label"] for key in cluster.json("master-keys", "list") if key.get("active")] == ["CMS MK 11"]
+
+
+@hsms({"hsm-a": FIPS, "hsm-b": "no-des-encrypt"})
+def test_duplicate_is_recognized_once_an_hsm_has_told_its_check_value(cluster):
+    cms = connect(cluster)
+    cms("C_CreateObject", TRIPLE_DES | STORED | only("DERIVE") | {"LABEL": LABEL.encode(), "VALUE": DES_KEY}, Words())
+    # The key is unwrapped on the HSM that cannot tell the check value, and then proved on the other.
+    wrapping = cms.import_key("wrapping", BLOCK, UNWRAP=True)
+    assert outcome(unwrap, cms, wrapping, "CMS MK 11") == REJECTED
+    assert f"The cluster has this key already: {LABEL}, with the check value 4EBA73" in cluster.read("node-1/log")
 
 
 @hsms(dict.fromkeys(TWO, FIPS))
@@ -110,7 +136,7 @@ def test_master_key_is_adopted_by_its_fingerprint(cluster):
     assert (cluster.holders(LABEL), reported(cluster, LABEL), discovered()["reading"]) == (list(TWO), None, "adopted")
     cms = connect(cluster)
     assert cms.use("Decrypt", "DES3_ECB", cms.key(LABEL), DES_CIPHERTEXT) == DES_PLAINTEXT
-    assert outcome(unwrap, cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), "CMS MK 11") == "ACTION_PROHIBITED"
+    assert outcome(unwrap, cms, cms.import_key("wrapping", BLOCK, UNWRAP=True), "CMS MK 11") == REJECTED
 
 
 @hsms(dict.fromkeys(TWO, FIPS))
@@ -131,6 +157,9 @@ def test_recovered_master_key_reaches_an_hsm_that_computes_check_values(cluster)
     cluster.cli("backups", "restore", "new.backup", "--only", LABEL, *SHARES)
     add(cluster, "soft")
     assert cluster.holders(LABEL) == [*TWO, "soft"]
+    with cluster.application() as session:
+        wrapping = session.create("other", **AES, VALUE=BLOCK, UNWRAP=True)
+        assert outcome(unwrap, session, wrapping, "CMS MK 11") == REJECTED
 
 
 @hsms(dict.fromkeys(TWO, FIPS))

@@ -128,15 +128,7 @@ extension KeyCustody {
             attemptFailed(
                 operation, attempt.endpoint,
                 EndpointFailure(.keyMismatch, detail: "the imported key has another check value"))
-        case .success(.proof(let proof)):
-            if let objection = lateObjection(toImporting: operation, proof) {
-                return recordGenerated(operation, .failKey(operation, reason: objection))
-            }
-            recordGenerated(
-                operation,
-                .recordGenerated(
-                    operation, identity: attempt.identity, endpoint: attempt.endpoint, proof: proof,
-                    at: moment.wallClock))
+        case .success(.proof(let proof)): recordUnlessDuplicate(operation, attempt, proof)
         case .success(.objectProof(let proof, let attributes)):
             recordGenerated(
                 operation,
@@ -160,12 +152,12 @@ extension KeyCustody {
         }
     }
 
-    private mutating func recordGenerated(_ operation: OperationID, _ command: CatalogCommand) {
+    mutating func recordGenerated(_ operation: OperationID, _ command: CatalogCommand) {
         works[operation]?.isCalling = false
         proposeStep(operation, command)
     }
 
-    private mutating func attemptFailed(
+    mutating func attemptFailed(
         _ operation: OperationID, _ endpoint: EndpointName, _ failure: EndpointFailure
     ) {
         guard var work = works[operation] else { return }

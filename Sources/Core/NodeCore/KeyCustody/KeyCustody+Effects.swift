@@ -71,6 +71,7 @@ extension KeyCustody {
         case alternativeProofs(EndpointName, KeyIdentity)
         case generate(OperationID, ManagedKey.Attempt)
         case proveGenerated(OperationID, ManagedKey.Attempt)
+        case compareImported(ImportComparison)
         case copy(CopyKey)
         case destroyOrphan(String)
         case recovery(RecoveryErrand)

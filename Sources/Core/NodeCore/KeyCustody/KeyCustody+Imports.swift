@@ -112,15 +112,6 @@ extension KeyCustody {
         return imports[ImportID(key)]?.request.probe.map { $0 == proof.probe } ?? true
     }
 
-    /// The objection to a key that was accepted under a substitute, once an HSM has told its real check value.
-    func lateObjection(toImporting operation: OperationID, _ proof: KeyProof) -> String? {
-        guard let key = catalog.keys[operation]?.master, key.adopted == nil,
-            KeyProof.isSubstitute(key.importedCheckValue ?? ""), let checkValue = proof.knownCheckValue
-        else { return nil }
-        return catalog.masterKeysInOrder.objection(
-            toImporting: key.algorithm, checkValue: checkValue, requestID: key.requestID)
-    }
-
     /// Why an import cannot go on, if it waits for its key.
     func missingImport(_ key: ManagedKey) -> String? {
         guard key.importedCheckValue != nil, key.adopted == nil, key.generated == nil,

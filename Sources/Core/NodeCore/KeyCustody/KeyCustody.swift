@@ -185,6 +185,7 @@ struct KeyCustody: Sendable {
         case .alternativeProofs(let name, let identity): alternativeProofsAnswered(name, identity, result)
         case .generate(let operation, let attempt): generateAnswered(operation, attempt, result)
         case .proveGenerated(let operation, let attempt): proofAnswered(operation, attempt, result)
+        case .compareImported(let comparison): comparisonAnswered(comparison, result)
         case .copy(let key): copyAnswered(key, result)
         case .recovery(let errand): recoveryAnswered(errand, result)
         case .destroyOrphan(let rowKey): orphanAnswered(rowKey, result)

@@ -6,9 +6,9 @@ internal import Synchronization
 
 // The replicas of a cluster key are not alike: only sources are extractable, keys derived from them may inherit that,
 // and each HSM has a policy of its own. What one HSM refuses therefore goes to the others. The restrictions of a
-// cluster key's owner still hold, because every token host checks them before it calls the HSM. With several makes, that
-// includes the uses and the protection of a session key. A refusal that its template may have caused is final, because
-// it would only be repeated, or overruled by an HSM that checks less.
+// cluster key's owner still hold, because every token host checks them before it calls the HSM. With several makes, it
+// also checks the uses and the protection of a session key. A refusal that such a key's template may have caused is
+// final, because it would only be repeated, or overruled by an HSM that checks less.
 
 /// What a request does with its keys.
 struct KeyUse {

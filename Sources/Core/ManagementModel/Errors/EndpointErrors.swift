@@ -17,7 +17,7 @@ extension ManagementError.Code {
         whatToDo: "Choose another name. To redefine an endpoint, remove it first.")
 
     package static let endpointNeeded = Self(
-        "endpoint-needed", status: 409, topic: .endpoints, title: "Master keys depend on the endpoint",
+        "endpoint-needed", status: 409, topic: .endpoints, title: "Keys depend on the endpoint",
         meaning: "Keys depend on this endpoint's replicas. Bring back a failed HSM, or add another.",
         whatToDo: "Bring back or remove any failed HSM, or add another and wait until it has the keys.")
 

@@ -12,8 +12,8 @@ extension ManagementError.Code {
         whatToDo: "See 'hsmcluster master-keys discover' for labels, CKA_IDs and endpoints.")
 
     package static let generationFailed = Self(
-        "generation-failed", status: 502, topic: .keys, title: "The key was not generated",
-        meaning: "Key generation was abandoned and left no usable key.",
+        "generation-failed", status: 502, topic: .keys, title: "The key was not created",
+        meaning: "A generation, import or adoption was abandoned and left no usable key.",
         whatToDo: "No usable key was created. Check the endpoints, then retry with a new request id.")
 
     package static let generationPending = Self(

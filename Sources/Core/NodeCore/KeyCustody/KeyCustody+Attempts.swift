@@ -223,6 +223,8 @@ struct KeyWork: Sendable {
     var failures: [EndpointName: StepFailure] = [:]
     /// The uses with which too few HSMs could verify it.
     var refusedProofs: [UInt64?] = []
+    /// The proof of an imported master key, from before it is committed.
+    var importedProof: KeyProof?
     /// How many token hosts have crashed while generating it.
     var crashes = 0
     /// When the minimum of verified replicas was reached.

@@ -1,6 +1,6 @@
 // Importing an old master key again would make it the active one. The check values usually reveal that before the
-// import begins. If one of the two keys has none, the new key is given the challenge of the old one on its first HSM,
-// and the probes are compared.
+// import begins. They are compared again when the new key is on its first HSM, because imports can overlap. If one of
+// two keys has none, the new key is given the challenge of the old one, and the probes are compared.
 
 import ClusterModel
 import KeyCatalog
@@ -27,20 +27,24 @@ extension KeyCustody {
         guard let key = catalog.keys[operation]?.master, key.adopted == nil,
             let imported = key.importedCheckValue
         else { return compareNext(comparison) }
-        let masterKeys: [ManagedKey] = catalog.masterKeysInOrder
-        if KeyProof.isSubstitute(imported), let checkValue = proof.knownCheckValue,
-            let objection = masterKeys.objection(
-                toImporting: key.algorithm, checkValue: checkValue, requestID: key.requestID)
-        {
-            return recordGenerated(operation, .failKey(operation, reason: objection))
+        // Front ends that import the same key under the same label have been told that the label is taken.
+        let masterKeys: [ManagedKey] = catalog.masterKeysInOrder.filter { $0.label != key.label }
+        let originals: [MasterKey] = masterKeys.possibleOriginals(of: key.algorithm, requestID: key.requestID)
+        let objection: String? =
+            masterKeys.objection(
+                toImporting: key.algorithm, checkValue: proof.keyCheckValue, requestID: key.requestID)
+            ?? originals.first { other in
+                self.proof(of: other.operation).map {
+                    $0.keyCheckValue == proof.keyCheckValue || other.importedCheckValue == imported
+                } == true
+            }.map { ImportObjection.duplicate(of: $0.record) }
+        if let objection { return reject(operation, objection) }
+        works[operation]?.importedProof = proof
+        let undecided: [MasterKey] = originals.filter { other in
+            guard let known = self.proof(of: other.operation) else { return false }
+            return (known.knownCheckValue == nil || proof.knownCheckValue == nil)
+                && !(KeyProof.isSubstitute(imported) && KeyProof.isSubstitute(other.importedCheckValue ?? ""))
         }
-        let undecided: [MasterKey] = masterKeys.possibleOriginals(of: key.algorithm, requestID: key.requestID)
-            .filter { other in
-                guard let known = other.generated?.proof else { return false }
-                return (known.knownCheckValue == nil || proof.knownCheckValue == nil)
-                    && !(KeyProof.isSubstitute(imported)
-                        && KeyProof.isSubstitute(other.importedCheckValue ?? ""))
-            }
         func priority(_ key: MasterKey) -> (Int, UInt64) {
             (key.lifecycle?.state == .compromised ? 1 : 0, key.order)
         }
@@ -58,12 +62,42 @@ extension KeyCustody {
         )
         switch result {
         case .success(let reply):
-            guard let other, let probe = reply.keyProof?.probe, probe == other.generated?.proof.probe else {
+            guard let other, let probe = reply.keyProof?.probe, probe == proof(of: other.operation)?.probe
+            else {
                 return compareNext(rest)
             }
-            recordGenerated(operation, .failKey(operation, reason: ImportObjection.duplicate(of: other)))
+            reject(operation, ImportObjection.duplicate(of: other))
         case .failure(let failure): attemptFailed(operation, rest.attempt.endpoint, failure)
         }
+    }
+
+    /// The objection to an import into the software key store. Without one, the import counts until it is applied.
+    mutating func claimSealedImport(_ request: ClientRequest.SealKey) -> String? {
+        guard request.isImported, catalog.key(ofRequest: request.requestID) == nil else { return nil }
+        let checkValue: String = request.proof.keyCheckValue
+        if let objection = catalog.masterKeysInOrder.objection(
+            toImporting: request.algorithm, checkValue: checkValue, requestID: request.requestID)
+        {
+            return objection
+        }
+        sealedImports = sealedImports.filter { moment.now - $0.value.at < settings.requestDeadline }
+        guard
+            !sealedImports.contains(where: {
+                $0.key != request.requestID && $0.value.checkValue == checkValue
+            })
+        else { return "Another request is importing this key" }
+        sealedImports[request.requestID] = (checkValue, moment.now)
+        return nil
+    }
+
+    /// Of two overlapping imports, the one that is proved first counts, although its proof may not be committed yet.
+    private func proof(of operation: OperationID) -> KeyProof? {
+        catalog.keys[operation]?.generated?.proof ?? works[operation]?.importedProof
+    }
+
+    private mutating func reject(_ operation: OperationID, _ objection: String) {
+        works[operation]?.importedProof = nil
+        recordGenerated(operation, .failKey(operation, reason: objection))
     }
 
     private mutating func compareNext(_ comparison: ImportComparison) {

@@ -24,6 +24,9 @@ extension KeyCustody {
     /// Takes up a key that a vault has sealed.
     mutating func startSealed(_ request: ClientRequest.SealKey, _ asking: Asking) {
         if rejectsForLostLabels(request.requestID, isSoftware: true, asking.ticket) { return }
+        if let objection = claimSealedImport(request) {
+            return answer(asking.ticket, .refused(.catalog(.outOfBounds(objection))))
+        }
         let labels = labelsSeen()
         var intent = KeyIntent(
             operation: request.sealed.operation, requestID: request.requestID, keyStore: nil,

@@ -45,6 +45,8 @@ struct KeyCustody: Sendable {
     var waitingObjects: [WaitingObject] = []
     /// The wrapped keys of imports that are not finished, by request.
     var imports: [ImportID: HeldImport] = [:]
+    /// The imports into the software key store that have been proposed and not applied.
+    var sealedImports: [RequestID: (checkValue: String, at: Instant)] = [:]
     /// Who waits for the end of a key.
     var waiters: [OperationID: [Ticket]] = [:]
     /// The filling of key stores, by name.
@@ -143,6 +145,7 @@ struct KeyCustody: Sendable {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
             unappliedIntents[intent.operation] = nil
+        case (.beginSealed(let intent, _, _, _), _): sealedImports[intent.requestID] = nil
         case (.hsm(.recordTrials(let name, let results)), _):
             // An operator's check may have recorded them.
             if results.isDoubtful == true, endpoints[name]?.qualification.retestAt == nil {

@@ -63,7 +63,7 @@ extension Catalog {
             groups: found.filter { endpoints[$0.key]?.isEnrolled == true }.mapValues(\.group))
     }
 
-    /// The meaning to record. Nil if one has been recorded, or if the cluster is still being set up.
+    /// The meaning to record. Nil if one has been recorded, or while no HSM is known to wrap keys with it.
     package var unrecordedKeyWrapPadding: PaddingEvidence? {
         guard counters.keyWrapPadding == nil else { return nil }
         let names: [EndpointName] = presentEndpoints
@@ -73,6 +73,7 @@ extension Catalog {
             found.contains(where: { name, evidence in
                 evidence == chosen && endpoints[name]?.isInService == true
                     && profile(of: name).allows(.import, .defaultMasterKey)
+                    && profile(of: name).restrictions != nil && wrapsKeys(name)
             }),
             names.allSatisfy({ endpoints[$0]?.isEnrolled == true })
                 || keys.values.contains(where: { !$0.isInternal })
@@ -129,20 +130,26 @@ extension Catalog {
     }
 
     /// The recorded meaning while an HSM has it, and otherwise that of the oldest HSM. The first choice is RFC 5649 if
-    /// an HSM is known to have that, or else the meaning of the first HSM by name.
+    /// an HSM is known to have that, or else the meaning of the first HSM by name. An HSM that wraps no keys is
+    /// chosen last.
     private func keyWrapPadding(among found: [EndpointName: PaddingEvidence]) -> PaddingEvidence? {
         // An HSM that is not enrolled yet has had no trial, and must not change the meaning.
         let enrolled: [EndpointName] = found.keys.sorted().filter { endpoints[$0]?.isEnrolled == true }
         guard let recorded = counters.keyWrapPadding else {
-            let meanings: [PaddingEvidence] = enrolled.compactMap { found[$0] }
+            let wrapping: [EndpointName] = enrolled.filter(wrapsKeys)
+            let meanings: [PaddingEvidence] = (wrapping.isEmpty ? enrolled : wrapping).compactMap {
+                found[$0]
+            }
             return meanings.first(where: \.provesRFC5649) ?? meanings.first
         }
         // One that is still receiving its keys could not take the calls over.
         let serving: [EndpointName] = enrolled.filter { endpoints[$0]?.wasInService == true }
         let candidates: [EndpointName] = serving.isEmpty ? enrolled : serving
         if candidates.contains(where: { found[$0] == recorded }) { return recorded }
-        return oldest(of: candidates).flatMap { found[$0] }
+        return (oldest(of: candidates.filter(wrapsKeys)) ?? oldest(of: candidates)).flatMap { found[$0] }
     }
+
+    private func wrapsKeys(_ name: EndpointName) -> Bool { !profile(of: name).has(.noExport) }
 
     private func paddingEvidence(
         of names: [EndpointName], _ mechanisms: (EndpointName) -> [MechanismDescription]?

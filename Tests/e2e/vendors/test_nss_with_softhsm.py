@@ -129,6 +129,19 @@ def test_removal_names_the_keys_whose_padding_it_changes(cluster):
         wait_for("the usual padding", lambda: outcome(wrap, keys[1]) == "OK" and wrap(keys[1]) == before[1])
 
 
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "primus-import-only"}, change=with_two_sources)
+def test_hsm_that_wraps_no_keys_does_not_choose_the_padding(cluster):
+    with cluster.application() as session:
+        wrapping = session.create("wrapping", **AES, TOKEN=False, VALUE=BLOCK, WRAP=True, UNWRAP=True)
+        add(cluster, "nss")
+        session.find("a search waits for the directory")
+        key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, EXTRACTABLE=True)
+        for wrapped in session("C_WrapKey", PADDED, wrapping, key, Buffer(64)), aes_key_wrap_with_padding(BLOCK, BLOCK):
+            copy = session("C_UnwrapKey", PADDED, wrapping, wrapped, AES | {"ENCRYPT": True}, Words())
+            assert session.encrypt(copy) == software_encrypt(BLOCK)
+    assert "CKM_AES_KEY_WRAP_PAD depend on nss" in causes(cluster, "uses-refused")
+
+
 @NSS
 def test_key_that_cannot_reach_the_usual_hsms_wraps_with_the_padding_of_its_own(cluster):
     with cluster.application() as session:

@@ -43,7 +43,7 @@ extension Directory {
             keys.append(try Key(carrying: object, endpointCount: endpoints.count))
         }
         if let vendorMechanisms { keys.append(Key(carrying: vendorMechanisms)) }
-        if let resultChecks { keys.append(Key(carrying: resultChecks, endpoints)) }
+        if let resultChecks { keys.append(Key(carrying: resultChecks, endpoints, templateDefaults)) }
         if !slots.isEmpty { keys.append(Key(carrying: slots)) }
         if let topology { keys.append(Key(carrying: topology)) }
         if !offers.isEmpty { keys.append(try Key(carrying: offers)) }
@@ -118,7 +118,11 @@ extension Directory {
             keys.removeLast()
         }
         resultChecks = keys.last?.carriedChecks
-        if resultChecks != nil { try keys.removeLast().readNewerMembers(into: &endpoints) }
+        if resultChecks != nil {
+            let carrier: Key = keys.removeLast()
+            try carrier.readNewerMembers(into: &endpoints)
+            templateDefaults = carrier.carriedDefaults
+        }
         if let last = keys.last, last.carriesDefinitions {
             vendorMechanisms = try last.definitions()
             keys.removeLast()

@@ -39,6 +39,8 @@ package struct Directory: Hashable, Sendable {
     package var resultChecks: ResultChecks?
     /// The definitions in force. Nil in the directory of an older node, whose token hosts lack the general encoding.
     package var vendorMechanisms: [VendorMechanism]?
+    /// What new session keys get. Empty in the directory of an older node.
+    package var templateDefaults: TemplateDefaults = TemplateDefaults()
 
     /// A mechanism that some endpoints have, with the widest key sizes and all flags.
     package struct Offer: Hashable, Sendable {

@@ -25,8 +25,8 @@ extension ResultChecks {
 extension Directory.Key {
     private static let checksNumber: UInt64 = DirectoryLimits.keyNumber - 3
 
-    /// The entry also has the endpoints' newer members, because the encoding of an endpoint cannot be extended.
-    init(carrying checks: ResultChecks, _ endpoints: [Directory.Endpoint]) {
+    /// The entry also has newer members of the directory and its endpoints, whose encodings cannot be extended.
+    init(carrying checks: ResultChecks, _ endpoints: [Directory.Endpoint], _ defaults: TemplateDefaults) {
         var indexes = ByteWriter(capacity: endpoints.count * 8)
         for endpoint in endpoints { indexes.write(endpoint.returnIndex) }
         var carried: [ObjectAttribute] = checks.attributes + [ObjectAttribute(CKA.VALUE, indexes.bytes)]
@@ -40,6 +40,7 @@ extension Directory.Key {
         if limits.contains(where: { $0 != 0 }) {
             carried.append(ObjectAttribute(CKA.WRAP, limits.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }))
         }
+        if !defaults.rows.isEmpty { carried.append(ObjectAttribute(CKA.SENSITIVE, defaults.bytes)) }
         self.init(
             number: Self.checksNumber, objectClass: CKO.SECRET_KEY, keyType: 0, label: "", identifier: [],
             length: 0, flags: [.isPrivate],
@@ -64,6 +65,10 @@ extension Directory.Key {
             return indexes
         }
         for (position, index) in zip(endpoints.indices, indexes) { endpoints[position].returnIndex = index }
+    }
+
+    var carriedDefaults: TemplateDefaults {
+        TemplateDefaults(bytes: attributes.first { $0.type == CKA.SENSITIVE }?.value ?? [])
     }
 
     /// Nil unless this entry carries the settings.

@@ -302,6 +302,7 @@ extension DirectoryPublisher {
         directory.endpoints.presumeCapabilities(
             from: names.map { (node.catalog.profile(of: $0), node.revision(of: $0)) })
         directory.resultChecks = configuration.resultChecks
+        directory.templateDefaults = node.catalog.commonTemplateDefaults
         directory.vendorMechanisms = offered.definitions
         return directory
     }

@@ -33,7 +33,7 @@ extension DataWorker {
             requested.value(CKA.ALWAYS_AUTHENTICATE) == nil
                 || requested.flag(CKA.ALWAYS_AUTHENTICATE) == owned.needsAuthentication
         else { throw DataRefusal(.attributeReadOnly) }
-        let changes = try omittingForcedSensitivity(DataTranslation.template(template), of: owned)
+        let changes = try omittingPresentProtection(DataTranslation.template(template), of: owned)
         // Some modules would turn the session object into a token object.
         guard !requested.flag(CKA.TOKEN), requested.value(CKA.UNWRAP_TEMPLATE) == nil
         else { throw DataRefusal(.attributeReadOnly) }
@@ -231,7 +231,7 @@ extension DataWorker {
             let object = try find(reference, client, .objectHandle)
             // With a CKA_ID of the client's choice, the copy could pass for another object that it offers to the node.
             if case .clusterKey = reference { wireTemplate.removeAll { !Self.uses.contains($0.type) } }
-            var template = try omittingForcedSensitivity(
+            var template = try omittingPresentProtection(
                 DataTranslation.sessionObject(copy: wireTemplate), of: client.owned(reference))
             // The copy inherits it, and SoftHSM rejects every attribute that follows CKA_MODIFIABLE false.
             if object.identity[.token] == false { template[.token] = nil }

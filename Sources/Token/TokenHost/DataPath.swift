@@ -115,7 +115,11 @@ final class DataPath: Sendable {
     }
 
     /// Call regularly: an HSM that is out of service receives no request that would notice it.
-    func invalidateCaches() { service.look { $0 }?.invalidatePackagingIfWithdrawn() }
+    func followPolicy() {
+        guard let service = service.look({ $0 }) else { return }
+        service.invalidatePackagingIfWithdrawn()
+        service.enforcesSessionKeyRules()
+    }
 
     /// What its threads are doing.
     func vitals() -> (busy: Int, longestMilliseconds: Int64) {
@@ -165,6 +169,8 @@ final class DataService: RingService {
     let packaging = Monitor<[Int: PackagingSupport]>([:])
     /// The endpoint has been a destination for packages since this process started.
     let wasPackageDestination = Atomic(false)
+    /// See `enforcesSessionKeyRules`.
+    let hasSeenOtherMakes: Atomic<Bool> = Atomic(false)
     /// Counts the invalidations of `packaging`.
     let packagingEpoch = Atomic<UInt64>(0)
 

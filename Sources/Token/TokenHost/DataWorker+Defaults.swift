@@ -36,7 +36,9 @@ extension DataWorker {
         var created: CreatedObjects = CreatedObjects(handles: [])
         if let defaults = templateDefaults, !defaults.rows.isEmpty {
             let missing: [[ObjectAttribute]] = templates.map {
-                Self.missing(in: $0, defaults, origin, mechanism)
+                defaults.additions(
+                    to: $0.attributes(TemplateDefaults.relevantTypes), origin,
+                    by: mechanism.map { UInt64($0.type.rawValue) })
             }
             created.addedDefaults = missing
             let uses: [[ObjectAttribute]] = missing.map { $0.filter { !$0.removesProtection } }
@@ -44,7 +46,7 @@ extension DataWorker {
                 $0.filter { $0.type == CKA.SENSITIVE || $0.value == [0] }
             }
             let expendable: ObjectAttribute = ObjectAttribute(
-                ExpendableUse.type(wraps: templates[0][.wrap] == true), true)
+                TemplateDefaults.expendableUse(wraps: templates[0][.wrap] == true), true)
             if templates.count == 1, missing[0].contains(expendable) {
                 created.expendableUse = ExpendableUse(type: expendable.type, isWithheld: true)
             }
@@ -105,14 +107,20 @@ extension DataWorker {
         results[index] = .init(type: CKA.SENSITIVE, value: [0], isSensitive: false)
     }
 
-    /// An HSM may refuse to set CKA_SENSITIVE on a key that has it, although the application has read false.
-    func omittingForcedSensitivity(_ changes: Template, of owned: DataClient.Owned?) throws -> Template {
-        guard let owned, owned.mayBeForcedSensitive, owned.rules.forbids(CKA.SENSITIVE),
-            changes[.sensitive] == true,
-            try ownSession().session.attribute(.sensitive, of: owned.handle) == true
-        else { return changes }
+    /// Some HSMs refuse to set a protection that the key has already. Other makes accept that, and the application may
+    /// even have read that the key is not sensitive.
+    func omittingPresentProtection(_ changes: Template, of owned: DataClient.Owned?) throws -> Template {
+        guard let owned else { return changes }
         var changes: Template = changes
-        changes[.sensitive] = nil
+        func omit(_ key: AttributeKey<Bool>, _ value: Bool) throws {
+            guard changes[key] == value, try ownSession().session.attribute(key, of: owned.handle) == value
+            else { return }
+            changes[key] = nil
+        }
+        if templateDefaults != nil || owned.mayBeForcedSensitive && owned.rules.forbids(CKA.SENSITIVE) {
+            try omit(.sensitive, true)
+        }
+        if templateDefaults != nil { try omit(.extractable, false) }
         return changes
     }
 
@@ -151,44 +159,15 @@ extension DataWorker {
         default: return nil
         }
     }
-
-    private static func missing(
-        in template: Template, _ defaults: TemplateDefaults, _ origin: TemplateDefaults.Origin,
-        _ mechanism: Mechanism?
-    ) -> [ObjectAttribute] {
-        let row: MechanismTable.Row? = mechanism.flatMap { MechanismTable.row(UInt64($0.type.rawValue)) }
-        var keyType: UInt64? = template[.keyType].map { UInt64($0.rawValue) }
-        if origin == .generated, case .only(let type)? = row?.keys { keyType = type }
-        // NSS tries every use of a new pair, and fails if the algorithm does not have it.
-        var possible: [UInt64] =
-            keyType.flatMap { ApplicationKey.Kind(keyType: $0) }?.supportedUses ?? [
-                CKA.SIGN, CKA.VERIFY, CKA.DERIVE,
-            ]
-        possible +=
-            TemplateDefaults.protection + (keyType == CKK.RSA ? [CKA.SIGN_RECOVER, CKA.VERIFY_RECOVER] : [])
-        let inherits: Bool =
-            row.map { MechanismTable.inheritingDerivations.contains($0.type) } == true
-        let objectClass: UInt64 = template[.objectClass].map { UInt64($0.rawValue) } ?? CKO.SECRET_KEY
-        var usual: [ObjectAttribute] = defaults.attributes(origin, objectClass, isRSA: keyType == CKK.RSA)
-        if defaults.separatesUses, objectClass == CKO.SECRET_KEY,
-            template[.wrap] == true || template[.decrypt] == true
-        {
-            usual.set(ObjectAttribute(ExpendableUse.type(wraps: template[.wrap] == true), false))
-        }
-        return usual.filter {
-            !template.types.contains(AttributeType(UInt($0.type))) && !(inherits && $0.removesProtection)
-                && (objectClass == CKO.SECRET_KEY || $0.value == [0] || possible.contains($0.type))
-        }
-    }
-}
-
-extension ObjectAttribute {
-    fileprivate var removesProtection: Bool {
-        self == ObjectAttribute(CKA.SENSITIVE, false) || self == ObjectAttribute(CKA.EXTRACTABLE, true)
-    }
 }
 
 extension Template {
+    fileprivate func attributes(_ types: [UInt64]) -> [ObjectAttribute] {
+        types.compactMap { type in
+            self[AttributeKey<[UInt8]>(AttributeType(UInt(type)))].map { ObjectAttribute(type, $0) }
+        }
+    }
+
     /// The additions come first, because SoftHSM rejects what follows CKA_MODIFIABLE false.
     func adding(_ additions: [ObjectAttribute]) -> Template {
         Template { result in

@@ -488,7 +488,7 @@ final class DataWorker: RingWorker {
             let made = try make(own)
             defer { for object in made.handles { try? own.session.destroyObject(object) } }
             var results: [OperationReply.AttributeResult] = try attributes(made.handles[0], [CKA.VALUE])
-            if templateDefaults != nil {
+            if service.enforcesSessionKeyRules() {
                 let completed: [ObjectAttribute] = template.flattened + made.defaults(at: 0)
                 hideSecrets(in: &results, rules(of: completed, madeBy: request.operation, client))
             }

@@ -14,9 +14,6 @@ struct ExpendableUse {
 
     private var otherType: UInt64 { type == CKA.WRAP ? CKA.DECRYPT : CKA.WRAP }
 
-    /// - Parameter wraps: The application has asked for CKA_WRAP.
-    static func type(wraps: Bool) -> UInt64 { wraps ? CKA.DECRYPT : CKA.WRAP }
-
     /// The provider takes a request that needs the withheld use to another HSM.
     func check(_ role: KeyRole, in operation: OperationWire.Operation) throws(DataRefusal) {
         guard isWithheld else { return }

@@ -255,7 +255,7 @@ extension DataWorker {
             let kind = actual.number(CKA.KEY_TYPE).flatMap { ApplicationKey.Kind(keyType: $0) }
             // Single DES is no type of token key, and has no CKA_VALUE_LEN.
             let fixedBytes: Int? = actual.number(CKA.KEY_TYPE) == CKK.DES ? 8 : kind?.fixedBytes
-            let expendable: UInt64 = ExpendableUse.type(wraps: requested.flag(CKA.WRAP))
+            let expendable: UInt64 = TemplateDefaults.expendableUse(wraps: requested.flag(CKA.WRAP))
             if requested.value(expendable) == nil { content.expendableUse = expendable }
             content.secretBytes = fixedBytes ?? Int(clamping: actual.number(CKA.VALUE_LEN) ?? 0)
         }

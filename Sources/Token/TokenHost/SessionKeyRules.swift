@@ -77,9 +77,21 @@ struct SessionKeyRules {
     }
 }
 
+extension DataService {
+    /// Stays true until the token host ends, because session keys outlive the removal of the other makes. It must
+    /// therefore also be called while no requests arrive.
+    @discardableResult
+    func enforcesSessionKeyRules() -> Bool {
+        if hasSeenOtherMakes.load(ordering: .relaxed) { return true }
+        guard policy?.current.templateDefaults[endpoint.rawValue] != nil else { return false }
+        hasSeenOtherMakes.store(true, ordering: .relaxed)
+        return true
+    }
+}
+
 extension DataWorker {
     func checkSessionKeys(of operation: OperationWire.Operation, _ client: DataClient) throws(DataRefusal) {
-        guard templateDefaults != nil else { return }
+        guard service.enforcesSessionKeyRules() else { return }
         for (reference, role) in operation.keyRoles {
             guard let owned = client.owned(reference) else { continue }
             try owned.rules.check(role, in: operation)
@@ -110,7 +122,7 @@ extension DataWorker {
     }
 
     func hideSecrets(in results: inout [OperationReply.AttributeResult], _ rules: SessionKeyRules) {
-        guard rules.hidesValue, templateDefaults != nil else { return }
+        guard rules.hidesValue, service.enforcesSessionKeyRules() else { return }
         for index in results.indices
         where results[index].value != nil
             && ApplicationKey.Kind.secretComponents.contains(results[index].type)

@@ -137,7 +137,7 @@ package final class TokenHostServer {
         let now = HostInstant.now
         expire(now)
         pool.replaceStuck(now: now)
-        dataPath.invalidateCaches()
+        dataPath.followPolicy()
         dataPath.announceAvailability()
         announceState()
         dropFaulty()

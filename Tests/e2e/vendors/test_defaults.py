@@ -113,6 +113,83 @@ def test_added_makes_follow_softhsm(cluster):
     check_makes(cluster, ["other", "nss"])
 
 
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "no-plain-import"})
+def test_added_makes_follow_an_hsm_that_imports_by_unwrapping(cluster):
+    check_makes(cluster, ["other", "nss"])
+
+
+@pytest.mark.short
+@pytest.mark.parametrize(
+    "peer",
+    [
+        pytest.param(None, marks=pytest.mark.cluster(nodes=1, vendors={"hsm-a": "luna"}), id="sensitive-base"),
+        pytest.param(True, marks=pytest.mark.cluster(nodes=1, vendors={"hsm-a": "derive-refused"}), id="agreement"),
+    ],
+)
+def test_added_make_follows_a_derivation_that_the_trial_could_not_measure(cluster, peer):
+    def derived_flags():
+        session.find("a search waits for the directory")
+        if peer:
+            public, base = session(
+                "C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), PAIRS["EC"], uses, Words(), Words()
+            )
+            point = session.get(public, "EC_POINT")[2:]
+            how = Mechanism("ECDH1_DERIVE", ("CKD_NULL", 0, None, len(point), point))
+        else:
+            base = session("C_CreateObject", AES | {"VALUE": VALUE} | uses, Words())
+            how = Mechanism("AES_ECB_ENCRYPT_DATA", (BLOCK, 16))
+        return session.flags(session("C_DeriveKey", how, base, AES | {"VALUE_LEN": 16}, Words()), "EXTRACTABLE", "SIGN")
+
+    uses = {"DERIVE": True}
+    with cluster.application() as session:
+        assert derived_flags() == [False, True]
+        add(cluster, "nss")
+        serve_from(cluster, "nss", ["hsm-a"])
+        assert derived_flags() == [False, True]
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": ""})
+@pytest.mark.parametrize("successor", ["other", "nss"])
+def test_session_keys_keep_their_defaults_when_the_oldest_hsm_is_removed(cluster, successor):
+    def observe_old():
+        session.key("master")
+        return {
+            name: (
+                session.flags(key, "EXTRACTABLE", "ENCRYPT", "DECRYPT"),
+                outcome(session.wrap, wrapping, key),
+                outcome(session.encrypt, key),
+            )
+            for name, key in old.items()
+        }
+
+    with cluster.application() as session:
+        master = session.create("master", **AES, VALUE=VALUE, ENCRYPT=True, UNWRAP=True, DERIVE=True)
+        wrapping, old = session.create("wrapping", **AES, VALUE=VALUE, WRAP=True), create_keys(session, master)
+        old["copied"] = session("C_CopyObject", old["derived"], {"LABEL": b"copy"}, Words())
+        session("C_SetAttributeValue", old["derived"], {"LABEL": b"changed"})
+        expected = observe_old()
+        assert expected["derived"] == ([False, True, True], "KEY_UNEXTRACTABLE", "OK")
+        add(cluster, successor)
+        cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
+        assert observe_old() == expected
+        assert outcome(session.get, old["derived"], "VALUE") == "ATTRIBUTE_SENSITIVE"
+        assert session.flags(create_keys(session, master)["created"], "EXTRACTABLE") == [True]
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, endpoints=["hsm-a"], hsm="nss", faults=True)
+def test_added_hsm_accepts_a_protection_that_the_key_has_already(cluster):
+    add(cluster, "soft")
+    serve_from(cluster, "soft", ["hsm-a"])
+    with cluster.application() as session:
+        protection = {"SENSITIVE": True, "EXTRACTABLE": False}
+        key = session("C_CreateObject", AES | {"VALUE": VALUE} | protection, Words())
+        session("C_SetAttributeValue", key, protection)
+        assert session.flags(session("C_CopyObject", key, protection, Words()), *protection) == [True, False]
+
+
 @pytest.mark.long
 @pytest.mark.cluster(nodes=1, endpoints=["hsm-a"], hsm="nss", faults=True)
 def test_added_makes_follow_nss(cluster):

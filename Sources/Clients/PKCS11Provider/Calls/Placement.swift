@@ -37,7 +37,7 @@ extension Library {
                     references.append(reference)
                     continue
                 }
-                let recipe = object.recipe.withLock { $0 }
+                let recipe = object.recipe(under: view)
                 let inputs = placement(of: recipe.sources, on: endpoint, of: view, used: &used)
                 guard case .complete(let known) = inputs else { return inputs }
                 guard let operation = recipe.operation(known) else { return .impossible }

@@ -327,7 +327,7 @@ extension Library {
 extension SessionObject {
     /// The call that carries out its recipe.
     func creation(in view: DirectoryView) -> (ProviderCall, SingleRequest) {
-        let recipe: Recipe = recipe.withLock { $0 }
+        let recipe: Recipe = recipe(under: view)
         let call: ProviderCall = ProviderCall(
             session: owner, view: view, keys: recipe.sources, mechanism: recipe.mechanism,
             allowed: EndpointSet.all.subtracting(view.routes(lackingKeyTypeOf: recipe.template)))

@@ -11,8 +11,7 @@ extension Library {
     /// Call before changing an object's attributes. Recipes that use it get a snapshot of it instead.
     func detachDependents(of object: SessionObject) {
         guard object.canBeRemade else { return }
-        let snapshot = SessionObject(
-            handle: object.handle, owner: object.owner, recipe: object.recipe.withLock { $0 })
+        let snapshot = object.snapshot(owner: object.owner)
         forEachReachableObject { $0.recipe.withLock { $0.replace(object, with: snapshot) } }
     }
 
@@ -23,11 +22,8 @@ extension Library {
         throws(Refusal) -> [WireAttribute]
     {
         let recipe: Recipe = object.recipe.withLock { $0 }
-        switch recipe {
-        case .derive, .unwrap, .create: break
-        case .copy, .restore, .generated: return []
-        }
-        guard let wraps = changes.bool(CKA_WRAP), wraps != (recipe.template.bool(CKA_WRAP) == true),
+        guard recipe.origin != nil, let wraps = changes.bool(CKA_WRAP),
+            wraps != (recipe.template.bool(CKA_WRAP) == true),
             (recipe.template + changes).bool(CKA_DECRYPT) == nil,
             case .value(let bytes)? = try attributes(
                 of: object, [CKA.DECRYPT], session: object.owner, in: view
@@ -42,8 +38,7 @@ extension Library {
         forEachReachableObject { dependent in
             for case .session(let source) in dependent.recipe.withLock({ $0.sources })
             where source.owner == session {
-                let retained = SessionObject(
-                    handle: source.handle, owner: dependent.owner, recipe: source.recipe.withLock { $0 })
+                let retained = source.snapshot(owner: dependent.owner)
                 dependent.recipe.withLock { $0.replace(source, with: retained) }
             }
         }

@@ -1,4 +1,5 @@
 internal import CCryptoki
+internal import ClusterModel
 internal import Failover
 internal import OperationWire
 internal import Synchronization
@@ -134,6 +135,8 @@ final class SessionObject: Sendable {
     let isPrivate: Bool
     /// The changes made since are part of it.
     let recipe: Mutex<Recipe>
+    /// The cluster's defaults when it was first created on a token host.
+    let firstDefaults: Mutex<TemplateDefaults> = Mutex(TemplateDefaults())
     /// What it is called on the endpoints where it stands, by their names.
     let placements = Mutex<[String: ObjectReference]>([:])
     /// Oldest first. Includes those that `placements` has lost after a failure, because they may still exist.

@@ -1,6 +1,7 @@
 import ClusterModel
 import OperationWire
 import PKCS11
+import TokenOperations
 
 // Applies CKA_UNWRAP_TEMPLATE. A session key gets the required attributes at once. A token key is first unwrapped as an
 // extractable carrier that the client cannot use, and gets them in the catalog.
@@ -36,6 +37,26 @@ extension DataWorker {
     func carrier(_ reference: ObjectReference, _ client: DataClient) -> ObjectHandle? {
         guard let owned = client.owned(reference), owned.requiredAttributes != nil else { return nil }
         return owned.handle
+    }
+
+    /// Answers a request for CKA_VALUE_LEN and `CKA.carrier`, with which the provider asks for the length of an
+    /// unwrapped key that the token does not report. The wrapped key does not leave the token host.
+    func measureLength(of reference: ObjectReference, _ client: DataClient) throws
+        -> [OperationReply.AttributeResult]
+    {
+        let key: ObjectHandle = try carrier(reference, client) ?? ownObject(reference, client).owned.handle
+        guard let length = try unlessPolicyRefuses({ try tokenOperator().lengthByWrapping(key) }) ?? nil
+        else {
+            // After this value, the provider asks another HSM.
+            throw DataRefusal(
+                .mechanismInvalid, "the HSM neither reports the key's length nor wraps the key")
+        }
+        return [
+            .init(
+                type: CKA.VALUE_LEN, value: ObjectAttribute(0, number: UInt64(length)).value,
+                isSensitive: false),
+            .init(type: CKA.carrier, value: [1], isSensitive: false),
+        ]
     }
 
     private func unwrapTemplate(of key: ObjectReference, _ client: DataClient) throws -> [UInt8]? {

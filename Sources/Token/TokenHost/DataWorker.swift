@@ -419,6 +419,8 @@ final class DataWorker: RingWorker {
                 service.activity.note(identifier, by: client.caller(among: service.nodes), deniedUse: nil)
             }
             return built.reply(exported)
+        case .getAttributes(let reference, [CKA.VALUE_LEN, CKA.carrier]):
+            return .attributes(try measureLength(of: reference, client))
         case .getAttributes(let reference, let types):
             if types == [CKA.VALUE_LEN], let carrier = carrier(reference, client) {
                 return .attributes(try attributes(carrier, types))

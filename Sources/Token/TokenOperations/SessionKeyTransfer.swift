@@ -70,6 +70,18 @@ extension TokenOperator {
         return try unwrap(wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf)
     }
 
+    /// The length of an extractable AES key, for a token that reports none. Nil if the token has no AES key wrap.
+    package func lengthByWrapping(_ key: ObjectHandle) throws -> Int? {
+        guard try session.attribute(.keyType, of: key) == .aes,
+            let mechanism = try mechanism(for: .plain) ?? mechanism(for: .padded),
+            mechanism.type != .rsaAESKeyWrap
+        else { return nil }
+        return try withTemporary(session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source))
+        {
+            try session.wrapKey(key, under: $0, using: mechanism).count - 8
+        }
+    }
+
     private func intermediate(for destination: TransportPublicKey, epoch: UInt64) throws -> (
         ObjectHandle, [UInt8]
     ) {

@@ -55,9 +55,22 @@ extension Library {
             var length = try self.length(of: value, in: view)
             if length == 0 {
                 // Some tokens tell how long an unwrapped key is only where they would tell its value.
-                value = SessionObject(
+                let readable: SessionObject = SessionObject(
                     handle: 0, owner: own, recipe: recipe(key.carrier(isSensitive: false)))
-                length = try self.length(of: value, in: view)
+                do throws(Refusal) {
+                    length = try self.length(of: readable, in: view)
+                } catch {
+                    guard key.kind == .aes, !error.isTemporary else { throw error }
+                }
+                if length > 0 { value = readable }
+            }
+            if length == 0, key.kind == .aes {
+                length = try self.length(of: value, byWrapping: true, in: view)
+            }
+            guard length > 0 else {
+                throw Refusal(
+                    CKR_TEMPLATE_INCOMPLETE,
+                    "the HSM does not report the key's length; add CKA_VALUE_LEN to the template")
             }
             key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: length))
         }
@@ -118,10 +131,14 @@ extension Library {
         try create(object, check: isExempt ? check : nil, in: view)
     }
 
-    private func length(of object: SessionObject, in view: DirectoryView) throws(Refusal) -> UInt64 {
+    private func length(of object: SessionObject, byWrapping: Bool = false, in view: DirectoryView)
+        throws(Refusal) -> UInt64
+    {
         try unwrap(object, in: view)
         let type = UInt64(CKA_VALUE_LEN)
-        let answer = try attributes(of: object, [type], session: object.owner, in: view).first
+        let answer = try attributes(
+            of: object, byWrapping ? [type, CKA.carrier] : [type], session: object.owner, in: view
+        ).first
         guard case .value(let bytes)? = answer else { return 0 }
         return [ObjectAttribute(type, bytes)].number(type) ?? 0
     }

@@ -52,12 +52,12 @@ extension Catalog {
         let present: [EndpointRecord] = presentEndpoints.compactMap { endpoints[$0] }
         let measured: [RecordedDefaults] = measuredDefaults
         let common: TemplateDefaults = commonTemplateDefaults
-        // An HSM that exchanges no keys gets no trials.
+        // An HSM that exchanges no keys may never be measured.
         guard let oldest = measured.first,
             measured.contains(where: { $0.defaults != oldest.defaults || $0.revision != oldest.revision })
                 || common.separatesUses
                     && present.contains(where: { $0.profile?.has(.noWrapWithDecrypt) != true })
-                || present.contains(where: { $0.profile?.level == .keeps })
+                || present.contains(where: { $0.profile?.level == .keeps && $0.templateDefaults == nil })
         else { return [:] }
         return present.reduce(into: [:]) { result, endpoint in
             let own: RecordedDefaults? = endpoint.templateDefaults

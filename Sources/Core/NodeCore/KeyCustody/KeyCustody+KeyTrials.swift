@@ -61,9 +61,19 @@ extension KeyCustody {
     /// The revision of a token that can be tried now.
     private func trialRevision(of name: EndpointName) -> String? {
         guard supportsCapabilities, let endpoint = catalog.endpoints[name], endpoint.takesPart,
-            endpoint.fault == nil, endpoint.profile?.restrictions != nil, endpoint.profile?.level != .keeps
+            endpoint.fault == nil,
+            endpoint.profile?.level == .keeps ? setsDefaults(endpoint) : endpoint.profile?.restrictions != nil
         else { return nil }
         return known.reachableToken(at: name)?.revision
+    }
+
+    /// An HSM that exchanges no keys gets no trials, except for one that makes it the oldest HSM of a cluster that has
+    /// no others. If it won that place among HSMs that were added together, generated session keys could not fail over.
+    private func setsDefaults(_ endpoint: EndpointRecord) -> Bool {
+        endpoint.templateDefaults == nil
+            && known.allEndpointNames.allSatisfy { name in
+                catalog.endpoints[name].map { !$0.takesPart || $0.profile?.level == .keeps } ?? false
+            }
     }
 
     mutating func advanceKeyTrials() {

@@ -89,7 +89,7 @@ final class DataPath: Sendable {
     func count(_ request: EndpointRequest, nanoseconds: Int64, failure: EndpointFailure?) {
         guard let kind = request.kind else { return }
         let hasFailed = failure != nil
-        service.look { $0 }?.didServeNode(kind, nanoseconds: nanoseconds, failure: failure)
+        service.look { $0 }?.didServeNode(request, as: kind, nanoseconds: nanoseconds, failure: failure)
         shared.look {
             $0?.count(RingDeed(kind: kind.rawValue, hasFailed: hasFailed), nanoseconds: nanoseconds)
         }

@@ -3,6 +3,7 @@ import OperationWire
 import PKCS11
 import RingLink
 import TokenHostLink
+import TokenOperations
 
 // Attributes requests to application users.
 
@@ -58,13 +59,17 @@ extension DataService {
         }
     }
 
-    func didServeNode(_ kind: CallKind, nanoseconds: Int64, failure: EndpointFailure?) {
+    func didServeNode(
+        _ request: EndpointRequest, as kind: CallKind, nanoseconds: Int64, failure: EndpointFailure?
+    ) {
         usage.counter(for: nil).addCall(nanoseconds: nanoseconds, hasFailed: failure != nil)
         guard kind == .generate else { return }
         guard let failure else { return recentCalls.endCreation(with: nil, at: RingClock.now()) }
         if failure.isFull {
             recentCalls.endCreation(with: .full, at: RingClock.now())
         } else if let value = failure.returnValue, custodian.meaning.isDeviceTrouble(failure) {
+            // Modules also return ambiguous errors for a curve or an exponent that a client has made up.
+            if ErrorEvidence(failure) == .ambiguous, request.generatesKeyPair { return }
             recentCalls.endCreation(with: .deviceError(RecentCalls.name(of: value)), at: RingClock.now())
         }
     }
@@ -73,5 +78,15 @@ extension DataService {
         client.note(report)
         usageCounter(of: client).addRejections(report.uncountedErrors)
         if let connection = client.connection(among: nodes) { usage.record(report.failures, on: connection) }
+    }
+}
+
+extension EndpointRequest {
+    fileprivate var generatesKeyPair: Bool {
+        switch self {
+        case .generate(.application(let specification)): specification.key.kind?.isPair == true
+        case .asOwner(_, let request): request.generatesKeyPair
+        default: false
+        }
     }
 }

@@ -50,7 +50,7 @@ struct RefusedUseReport {
     private let padding: KeyWrapPaddingSplit
     private let keysWithOtherPadding: [ManagedKey]
 
-    /// - Parameter keys: Called only if an HSM has refused a use.
+    /// - Parameter keys: Called only if an HSM has refused a use or does not derive.
     init(_ node: Node, keys: () -> Set<Keys>) {
         padding = node.catalog.keyWrapPaddingSplit(
             of: node.catalog.presentEndpoints.filter { node.catalog.endpoints[$0]?.isEnrolled == true }
@@ -59,13 +59,19 @@ struct RefusedUseReport {
         let records: [(name: EndpointName, entries: [KeyCapabilities])] = node.catalog.presentEndpoints.map {
             ($0, node.catalog.profile(of: $0).keys ?? [])
         }
-        guard records.contains(where: { $0.entries.contains { !$0.refusedUses.isEmpty } }) else { return }
+        let profiles: [EndpointProfile] = records.map { node.catalog.profile(of: $0.name) }
+        let onlySomeDerive: Bool =
+            profiles.contains { $0.has(.noDerive) } && profiles.contains { $0.level == .derives }
+        guard onlySomeDerive || records.contains(where: { $0.entries.contains { !$0.refusedUses.isEmpty } })
+        else { return }
         for keys in Set(keys().flatMap(\.withDerivedKeys)) {
             var refusing: [MechanismUse: [EndpointName]] = [:]
             for (name, entries) in records where keys.group.holders.contains(name) {
-                for use in entries.entry(for: keys.variant)?.refusedUses ?? [] {
-                    refusing[use, default: []].append(name)
+                var refused: Set<MechanismUse> = Set(entries.entry(for: keys.variant)?.refusedUses ?? [])
+                if onlySomeDerive, let use = Self.unlistedDerivation(from: keys.variant, on: name, node) {
+                    refused.insert(use)
                 }
+                for use in refused { refusing[use, default: []].append(name) }
             }
             for (use, refusing) in refusing.sorted(by: { $0.key.reportName < $1.key.reportName }) {
                 let capable: [EndpointName] = keys.group.holders.filter { name in
@@ -79,6 +85,17 @@ struct RefusedUseReport {
             }
         }
         limits.sort { ($0.keys.rank, $0.calls) < ($1.keys.rank, $1.calls) }
+    }
+
+    /// The trials of uses cover only listed mechanisms, but a CMS needs this one, and the profile has measured it.
+    private static func unlistedDerivation(from variant: KeyVariant, on name: EndpointName, _ node: Node)
+        -> MechanismUse?
+    {
+        let mechanism: UInt64 = variant.kind == .aes ? CKM.AES_ECB_ENCRYPT_DATA : CKM.DES3_ECB_ENCRYPT_DATA
+        guard variant.isMasterKey, node.catalog.profile(of: name).has(.noDerive),
+            node.mechanisms(of: name)?.contains(where: { $0.type == mechanism }) == false
+        else { return nil }
+        return MechanismUse(mechanism, CKF.DERIVE)
     }
 
     private mutating func add(_ limit: Limit) {

@@ -64,10 +64,14 @@ import Testing
         try await CommandLine.with(cluster) { line in
             let unasked = try await line.run("endpoints", "remove", "hsm-b")
             #expect(unasked.status == 64 && unasked.standardError.contains("--yes"))
+            #expect(await cluster.calls == 0)
             let declined = try await line.runOnTerminal(typing: "n\n", "endpoints", "remove", "hsm-b")
             #expect(declined.status == 1)
-            #expect(await cluster.calls == 0)
+            // The list of endpoints has been read for the warning, and nothing has been changed.
+            #expect(await cluster.calls == 1)
+            #expect(await cluster.requestIDs.isEmpty)
             let removed = try await line.runOnTerminal(typing: "y\n", "endpoints", "remove", "hsm-b")
+            #expect(await cluster.requestIDs.count == 1)
             #expect(removed.status == 0 && removed.standardOutput.contains("removed"))
             let needed = try await line.run("endpoints", "remove", "hsm-a", "--yes", "--output", "json")
             #expect(needed.status == 2)

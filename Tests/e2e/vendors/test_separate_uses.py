@@ -79,11 +79,7 @@ def test_refused_use_is_reported_for_each_group_of_replicas(cluster):
 
 @hsms(TWO)
 def test_session_keys_keep_their_default_uses_when_such_an_hsm_is_added(cluster):
-    cms, everyone = connect(cluster), [*TWO, "strict"]
-    master = cms.import_key("base", BLOCK, DERIVE=True)
-    add_model(cluster, "strict", RULE)
-    cms.aes(TOKEN=False)
-    wait_for("the storage key", lambda: all(len(one["replicas"]) == 3 for one in cluster.call("/v1/key-states")[1]))
+    (cms, master), everyone = with_strict_hsm(cluster), [*TWO, "strict"]
 
     def generate_on(origin, **template):
         for name in everyone:

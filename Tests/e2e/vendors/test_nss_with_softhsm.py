@@ -142,6 +142,20 @@ def test_hsm_that_wraps_no_keys_does_not_choose_the_padding(cluster):
     assert "CKM_AES_KEY_WRAP_PAD depend on nss" in causes(cluster, "uses-refused")
 
 
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": "no-export"}, change=with_two_sources)
+def test_status_knows_that_the_remaining_hsm_with_the_padding_wraps_no_keys(cluster):
+    def answer(question):
+        return cluster.status()["availability"][question]["detail"]
+
+    add(cluster, "nss")
+    assert "losing hsm-a would stop calls with CKM_AES_KEY_WRAP_PAD" in answer("nextFailure")
+    cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
+    assert "serves calls with CKM_AES_KEY_WRAP_PAD that wrap" in answer("useKeys")
+    with cluster.application() as session:
+        key = session.create("key", **AES, TOKEN=False, VALUE=BLOCK, WRAP=True, EXTRACTABLE=True)
+        assert outcome(session, "C_WrapKey", PADDED, key, key, Buffer(64)) == "KEY_NOT_WRAPPABLE"
+
+
 @NSS
 def test_key_that_cannot_reach_the_usual_hsms_wraps_with_the_padding_of_its_own(cluster):
     with cluster.application() as session:

@@ -49,6 +49,8 @@ struct RefusedUseReport {
     private var limits: [Limit] = []
     private let padding: KeyWrapPaddingSplit
     private let keysWithOtherPadding: [ManagedKey]
+    /// The HSMs with the cluster's padding that wrap no keys, and so serve only C_UnwrapKey.
+    private let unwrapOnly: [EndpointName]
 
     /// - Parameter keys: Called only if an HSM has refused a use or does not derive.
     init(_ node: Node, keys: () -> Set<Keys>) {
@@ -56,6 +58,7 @@ struct RefusedUseReport {
             of: node.catalog.presentEndpoints.filter { node.catalog.endpoints[$0]?.isEnrolled == true }
         ) { node.mechanisms(of: $0) }
         keysWithOtherPadding = node.catalog.wrappingKeys(outside: padding)
+        unwrapOnly = padding.serving.filter { node.catalog.profile(of: $0).has(.noExport) }
         let records: [(name: EndpointName, entries: [KeyCapabilities])] = node.catalog.presentEndpoints.map {
             ($0, node.catalog.profile(of: $0).keys ?? [])
         }
@@ -169,10 +172,13 @@ struct RefusedUseReport {
         }
         if padding.others.contains(where: usable.contains) {
             let working: [EndpointName] = padding.serving.filter(usable.contains)
+            let wrapping: [EndpointName] = working.filter { !unwrapOnly.contains($0) }
             if working.isEmpty {
                 failing.append("no working HSM serves \(Self.paddedCalls)")
-            } else if working.count == 1 {
-                atRisk.append("losing \(working[0]) would stop \(Self.paddedCalls)")
+            } else if wrapping.isEmpty {
+                failing.append("no working HSM with the usual padding serves \(Self.paddedCalls) that wrap")
+            } else if wrapping.count == 1 {
+                atRisk.append("losing \(wrapping[0]) would stop \(Self.paddedCalls)")
             }
         }
         use.detail += Self.exceptions(failing)

@@ -153,6 +153,10 @@ extension EndpointBoard {
     /// Something is under way: send a copy elsewhere when it is time.
     private func whileWaiting(_ call: inout RoutedCall, at now: Instant) -> CallStep {
         guard now.nanoseconds >= call.hedgeAt else { return wait(call, until: call.hedgeAt) }
+        if let end = attemptsAreOnTime(call, at: now) {
+            call.hedgeAt = end
+            return wait(call, until: end)
+        }
         holdAgainst(&call, at: now)
         let candidates = avoiding(call.crashes.devices, among: able(call).subtracting(call.failed))
             .subtracting(call.inFlight)
@@ -171,7 +175,9 @@ extension EndpointBoard {
             among: independent(candidates.subtracting(routesToSlowDevices(of: call, at: now)), of: call),
             at: now.nanoseconds, turn: call.turn, spills: isStuck,
             maximumDelay: isStuck ? .max : settings.hedgeNanoseconds)
-        guard case .endpoint(let position, let isLastResort) = choice, isStuck || !isLastResort else {
+        guard case .endpoint(let position, let isLastResort) = choice,
+            isStuck || !isLastResort && takeHedge(for: call, at: now)
+        else {
             return postponeHedge(&call, at: now)
         }
         if call.isFull {

@@ -53,14 +53,19 @@ extension EndpointBoard {
     private func noteAnswer(_ attempt: Attempt, isSuccess: Bool, at now: Instant) {
         let position = attempt.endpoint
         let response = now.nanoseconds - attempt.sentAt.nanoseconds
+        func record(in state: inout EndpointState) {
+            state.answered(isSuccess, response: response, position: attempt.position, at: now)
+            guard isSuccess else { return }
+            // Faster calls are beyond every multiple of their usual time when the hedge time ends.
+            let floor: Int64 = settings.hedgeNanoseconds / Int64(settings.slownessFactor)
+            state.callTimes.add(response, of: attempt.type, floor: floor)
+        }
         guard !isEjected(position) else {
-            change(position) { state in
-                state.answered(isSuccess, response: response, position: attempt.position, at: now)
-            }
+            change(position, record)
             return cure(position, response: response, at: now)
         }
         let wantsComparison = sample(position) { state in
-            state.answered(isSuccess, response: response, position: attempt.position, at: now)
+            record(in: &state)
             return isSuccess && state.successes % Self.comparisonInterval == 0
         }
         guard wantsComparison == true else { return }
@@ -82,13 +87,13 @@ extension EndpointBoard {
         if let reason { eject(position, reason, at: now) }
     }
 
-    /// What is in flight for the hedge time or longer is held against its endpoint, once.
+    /// An attempt that is late is held against its endpoint, once.
     func holdAgainst(_ call: inout RoutedCall, at now: Instant) {
         for index in 0..<call.inFlightCount {
             let attempt = call.attempt(at: index)
             if hasTimedOut(attempt, at: now) { call.timedOut.insert(attempt.endpoint) }
             guard !attempt.isOverdue, !isQueued(attempt, of: call),
-                now.nanoseconds - attempt.sentAt.nanoseconds >= settings.hedgeNanoseconds
+                now.nanoseconds - attempt.sentAt.nanoseconds >= patience(for: attempt, of: call)
             else { continue }
             call.markOverdue(at: index)
             let reason = change(attempt.endpoint) { state in

@@ -53,6 +53,9 @@ package struct EndpointState: Hashable, Sendable {
 
     /// When a call or a probe last waited for it in vain; nil if it has answered since.
     var silentAt: Instant?
+    var callTimes: CallTimes = CallTimes()
+    /// The successful calls that no hedge has used up.
+    private var hedgeCredit: Int = 0
     private var configuredLimit: Int
     private var ejectedUntil: Instant?
     /// When it last gave a reason to be out.
@@ -117,6 +120,7 @@ package struct EndpointState: Hashable, Sendable {
         forgive(at: now)
         guard isSuccess else { return }
         successes &+= 1
+        hedgeCredit = min(hedgeCredit + 1, RouterSettings.callsPerHedge * RouterSettings.savedHedges)
         consecutiveBusy = 0
         busyUntil = nil
         guard limit < configuredLimit else { return }
@@ -125,6 +129,13 @@ package struct EndpointState: Hashable, Sendable {
         // Additive increase: one more for each round of successes.
         limit += 1
         successesAtLimit = 0
+    }
+
+    /// Whether the budget allows another hedge of a call on this route.
+    mutating func takeHedge() -> Bool {
+        guard hedgeCredit >= RouterSettings.callsPerHedge else { return false }
+        hedgeCredit -= RouterSettings.callsPerHedge
+        return true
     }
 
     /// It has no session or memory to spare. That speaks for less load, not against the endpoint.

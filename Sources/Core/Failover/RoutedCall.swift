@@ -19,6 +19,7 @@ package struct Attempt: Hashable, Sendable {
     var expiresAt: Instant = Instant(nanoseconds: .max)
     /// For a step of a stream, when it becomes worth a replay on another route.
     var lateAt: Instant = Instant(nanoseconds: .min)
+    var type: CallType = CallType()
 }
 
 /// How an attempt ended.
@@ -210,6 +211,7 @@ package struct RoutedCall: Sendable {
 
     mutating func add(_ attempt: Attempt) {
         flight[inFlightCount] = attempt
+        flight[inFlightCount].type = type
         inFlightCount += 1
         attempts += 1
         if attempt.isHedge { hedges += 1 }

@@ -102,6 +102,11 @@ package struct RouterSettings: Hashable, Sendable {
     static let urgentPauseNanoseconds: Int64 = 250_000_000
     /// How many hedge times a call waits for an optional answer from an HSM that makes no progress.
     static let confirmationHedges: Int64 = 4
+    /// An attempt is late after this many times the usual time of its type, unless the hedge time is longer.
+    static let lateFactor: Int64 = 2
+    /// A route that makes progress earns one hedge with this many successful calls, and can save `savedHedges`.
+    static let callsPerHedge: Int = 10
+    static let savedHedges: Int = 3
     /// For this long after a route was found silent, calls do not wait for its optional answers.
     static let silenceNanoseconds: Int64 = 3_000_000_000
     /// How long an HSM that was found absent is not awaited. A probe that times out comes soon enough to prolong it.

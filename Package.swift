@@ -188,7 +188,8 @@ add(
     .target(
         name: "ApplicationGateway",
         dependencies: [
-            "ApplicationLink", "ClusterModel", "OperationWire", "RingLink", "TransportSecurity", logging,
+            "ApplicationLink", "ClusterModel", "CProcess", "OperationWire", "RingLink", "TransportSecurity",
+            logging,
         ]),
     .target(
         name: "EtcdClient",

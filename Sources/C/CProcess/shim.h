@@ -1,6 +1,6 @@
 // Swift sees the C library without its GNU extensions and without variadic functions. These few are needed to
 // start a token host cleanly, to harden it and to know its peers: posix_spawn(3) of glibc 2.34 and later,
-// prctl(2), accept4(2), pipe2(2), unix(7). The node also needs mallopt(3).
+// prctl(2), accept4(2), pipe2(2), unix(7). The node also needs mallopt(3) and memmem(3).
 #ifndef HSMCLUSTER_CPROCESS_SHIM_H
 #define HSMCLUSTER_CPROCESS_SHIM_H
 
@@ -14,6 +14,7 @@
 extern int posix_spawn_file_actions_addclosefrom_np(posix_spawn_file_actions_t *actions, int from);
 extern int accept4(int listener, struct sockaddr *address, socklen_t *length, int flags);
 extern int pipe2(int descriptors[2], int flags);
+extern void *memmem(const void *haystack, size_t length, const void *needle, size_t needle_length);
 
 // struct ucred of unix(7), as SO_PEERCRED fills it.
 struct CProcess_credentials {

@@ -16,6 +16,8 @@ package enum ApplicationLinkLimits {
     package static let channelLevel: UInt32 = 0
     /// A node whose status has an entry with this name understands `requestChannel` and `queryLostCall`.
     package static let channels: String = "@channels"
+    /// A node whose status has an entry with this name understands `acceptPatches`.
+    package static let patches: String = "@patches"
     /// The most bytes of a direct channel's encoded key.
     static let channelKeyBytes: Int = 64
     /// The length of the random value that identifies an application across its connections.
@@ -98,6 +100,8 @@ package enum ApplicationFrame: Hashable, Sendable {
     /// From the application: its channel ended during this call. The response is a `reply` with
     /// `OperationReply.crashNotice` if the token host has blamed the call for a crash, and otherwise `failed`.
     case queryLostCall(number: UInt64, endpoint: String)
+    /// From the application: it understands `directoryPatch`.
+    case acceptPatches
 
     /// From the node, instead of `welcome`: why the connection is rejected.
     case rejected(reason: String)
@@ -113,6 +117,8 @@ package enum ApplicationFrame: Hashable, Sendable {
     case directory(total: UInt32, offset: UInt32, piece: [UInt8])
     /// From the node: the pre-shared key for one direct channel; nil if the token host accepts none now.
     case channelKey(endpoint: String, key: SecretValue?)
+    /// From the node: how its directory differs from the last one on this connection.
+    case directoryPatch(DirectoryPatch)
 
     /// What a frame is, by its number on the wire.
     fileprivate enum Kind: UInt8 {
@@ -120,9 +126,9 @@ package enum ApplicationFrame: Hashable, Sendable {
         case call, cancel, failovers, identify, synchronize, ping, retain, goodbye
         // Providers of 0.4.0 use 10 for their channels.
         case requestChannel = 11
-        case queryLostCall
+        case queryLostCall, acceptPatches
         case welcome = 65
-        case reply, failed, status, directory, rejected, channelKey
+        case reply, failed, status, directory, rejected, channelKey, directoryPatch
     }
 
     private var kind: Kind {
@@ -139,6 +145,8 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .requestChannel: .requestChannel
         case .queryLostCall: .queryLostCall
         case .channelKey: .channelKey
+        case .acceptPatches: .acceptPatches
+        case .directoryPatch: .directoryPatch
         case .rejected: .rejected
         case .welcome: .welcome
         case .reply: .reply
@@ -176,7 +184,8 @@ package enum ApplicationFrame: Hashable, Sendable {
             guard bytes.count <= ApplicationLinkLimits.channelKeyBytes else { throw .tooLarge }
             try writer.writeName(endpoint)
             writer.write(bytes)
-        case .ping: break
+        case .ping, .acceptPatches: break
+        case .directoryPatch(let patch): try patch.encode(into: &writer)
         case .retain(let text), .rejected(let text), .requestChannel(let text): try writer.writeName(text)
         case .goodbye(let isFinal): writer.write(isFinal)
         case .failovers(let endpoint, let count):
@@ -234,6 +243,8 @@ package enum ApplicationFrame: Hashable, Sendable {
             self = .channelKey(endpoint: endpoint, key: bytes.isEmpty ? nil : SecretValue(moving: &bytes))
         case .synchronize: self = .synchronize(number: try reader.uint64())
         case .ping: self = .ping
+        case .acceptPatches: self = .acceptPatches
+        case .directoryPatch: self = .directoryPatch(try DirectoryPatch(from: &reader))
         case .retain: self = .retain(endpoint: try reader.name())
         case .goodbye: self = .goodbye(isFinal: try reader.bool())
         case .rejected: self = .rejected(reason: try reader.name())

@@ -250,6 +250,9 @@ final class NodeLink: Sendable {
             !dialer.isLocal && state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.channels }
         upFlag.store(true, ordering: .relaxed)
         if state.hasExtensions { queue(.identify(secret: secret), &state) }
+        if state.hosts.contains(where: { $0.status.endpoint == ApplicationLinkLimits.patches }) {
+            queue(.acceptPatches, &state)
+        }
     }
 
     private func take(_ frame: ApplicationFrame, _ state: inout State) throws(WireError) {
@@ -268,6 +271,9 @@ final class NodeLink: Sendable {
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
             try take(directory: piece, offset: Int(offset), total: Int(total), &state)
+        case .directoryPatch(let patch):
+            guard let base = state.directory else { throw .wrongFormat }
+            install(try patch.applied(to: base), &state)
         case .channelKey(let endpoint, let key): try dialChannel(to: endpoint, key: key, &state)
         default: throw .wrongFormat
         }
@@ -292,9 +298,12 @@ final class NodeLink: Sendable {
         else { throw .wrongFormat }
         state.incoming += piece
         guard state.incoming.count == total else { return }
-        state.directory = state.incoming
-        epoch.store(Directory.epoch(ofEncoded: state.incoming), ordering: .releasing)
-        state.incoming = []
+        install(exchange(&state.incoming, with: []), &state)
+    }
+
+    private func install(_ directory: [UInt8], _ state: inout State) {
+        state.directory = directory
+        epoch.store(Directory.epoch(ofEncoded: directory), ordering: .releasing)
     }
 
     /// A token host can answer only the calls that were sent to it.

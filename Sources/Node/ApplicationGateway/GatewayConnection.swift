@@ -52,6 +52,7 @@ final class GatewayConnection {
     private var statusSentAt: Int64 = 0
     private var sentStatus: UInt64 = 0
     private var sentDirectory: UInt64 = 0
+    private var acceptsPatches: Bool = false
     private var transfer: (bytes: [UInt8], offset: Int, generation: UInt64)?
     /// There is work that no event announces. The first frames may arrive with the handshake.
     private var hasNews = true
@@ -173,6 +174,7 @@ final class GatewayConnection {
         self.client = client
         switch frame {
         case .identify: break
+        case .acceptPatches: acceptsPatches = true
         case .call:
             guard let call = HostCall(frame, state.settings.limits, at: now), admits(call.number) else {
                 return
@@ -201,7 +203,7 @@ final class GatewayConnection {
             send(.channelKey(endpoint: endpoint, key: key?.encoded))
         case .queryLostCall(let number, let endpoint):
             send(channels.outcome(ofLostCall: number, to: endpoint))
-        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory, .channelKey:
+        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory, .directoryPatch, .channelKey:
             throw .wrongFormat
         }
     }
@@ -271,6 +273,12 @@ final class GatewayConnection {
 
     private func sendDirectory() {
         guard !isLocal else { return }
+        if acceptsPatches, transfer == nil, sentDirectory + 1 == state.directory.generation,
+            let patch = state.directory.patch
+        {
+            send(.directoryPatch(patch))
+            sentDirectory += 1
+        }
         for _ in 0..<Self.piecesPerTurn {
             if transfer == nil, sentDirectory != state.directory.generation {
                 transfer = (state.directory.bytes, 0, state.directory.generation)

@@ -44,9 +44,11 @@ final class GatewayState {
         let marker = ApplicationHostStatus(
             endpoint: ApplicationLinkLimits.extensions, isReady: false,
             outstanding: ApplicationLinkLimits.channelLevel)
-        let channels = ApplicationHostStatus(
-            endpoint: ApplicationLinkLimits.channels, isReady: false, outstanding: 0)
-        let own = [marker, channels] + condition.statuses
+        let features: [ApplicationHostStatus] = [
+            ApplicationLinkLimits.channels, ApplicationLinkLimits.patches,
+        ]
+        .map { ApplicationHostStatus(endpoint: $0, isReady: false, outstanding: 0) }
+        let own = [marker] + features + condition.statuses
         return .status(own + routes.prefix(DirectoryLimits.endpoints - own.count))
     }
 

@@ -12,6 +12,8 @@ struct PublishedDirectory {
     private var seen: [Int] = []
     /// As it lies in the file; empty while there is none.
     private(set) var bytes: [UInt8] = []
+    /// Leads from the previous generation to this one; nil if they differ too much.
+    private(set) var patch: DirectoryPatch?
     /// Counts the directories; 0 for none.
     private(set) var generation: UInt64 = 0
     /// The sockets of the token hosts, by endpoint.
@@ -41,6 +43,7 @@ struct PublishedDirectory {
             return false
         }
         seen = found
+        patch = DirectoryPatch(from: bytes, to: read)
         bytes = read
         generation += 1
         loginRequired = directory.loginRequired

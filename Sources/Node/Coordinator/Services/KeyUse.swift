@@ -239,19 +239,26 @@ extension KeyView {
     /// since its refusal would be that of the whole group.
     fileprivate func groups(of requests: [DiversifyKey]) -> [[Int]] {
         var groups: [[Int]] = []
-        var groupOfMaster: [String: Int] = [:]
+        struct Kind: Hashable {
+            var master: String
+            var reveals: Bool
+        }
+        var groupOfKind: [Kind: Int] = [:]
         for (place, request) in requests.enumerated() {
-            guard request.reveals, let master = master(request.master),
+            guard let master = master(request.master),
                 let plan = try? DiversificationPlan(request.request, master: master.algorithm),
-                plan.isEncryption || !master.key.flags.contains(.sign)
+                plan.isEncryption || !master.key.flags.contains(.sign),
+                // Otherwise the key is created inside the HSM, and stays there.
+                request.reveals || plan.encryptedData == nil
             else {
                 groups.append([place])
                 continue
             }
-            if let group = groupOfMaster[request.master] {
+            let kind: Kind = Kind(master: request.master, reveals: request.reveals)
+            if let group = groupOfKind[kind] {
                 groups[group].append(place)
             } else {
-                groupOfMaster[request.master] = groups.count
+                groupOfKind[kind] = groups.count
                 groups.append([place])
             }
         }

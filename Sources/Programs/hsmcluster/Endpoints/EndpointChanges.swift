@@ -95,7 +95,8 @@ extension Endpoints {
             let access = try options.resolved()
             try await ask(access)
             try await Endpoints.change(
-                API.removeEndpoint, name, RemoveEndpoint(force: force), request, options, access: access)
+                API.removeEndpoint, name, RemoveEndpoint(force: force), request, options, access: access,
+                hasWarned: !yes)
         }
 
         private func ask(_ access: ManagementClientConfiguration) async throws {
@@ -123,21 +124,23 @@ extension Endpoints {
     static func change<Body: Encodable>(
         _ operation: ManagementOperation<EndpointName, Body, EndpointStatus>, _ name: String, _ body: Body,
         _ request: RequestOptions, _ options: GlobalOptions,
-        access: ManagementClientConfiguration? = nil
+        access: ManagementClientConfiguration? = nil, hasWarned: Bool = false
     ) async throws {
         let id = request.idOrNew
         try await options.perform(access: try access ?? options.resolved()) {
             client throws(ManagementClientError) in
-            show(try await client.call(operation, EndpointName(name), body: body, requestID: id), options)
+            show(
+                try await client.call(operation, EndpointName(name), body: body, requestID: id), options,
+                hasWarned: hasWarned)
         }
     }
 
-    static func show(_ endpoint: EndpointStatus, _ options: GlobalOptions) {
+    static func show(_ endpoint: EndpointStatus, _ options: GlobalOptions, hasWarned: Bool = false) {
         switch options.output {
         case .json: Output.json(endpoint)
         case .text: print(Tables.endpoints([endpoint]))
         }
-        if endpoint.state == .drained || endpoint.state == .removed { warn(of: endpoint) }
+        if !hasWarned, endpoint.state == .drained || endpoint.state == .removed { warn(of: endpoint) }
     }
 
     fileprivate static func warn(of endpoint: EndpointStatus) {

@@ -7,6 +7,17 @@ extension Session {
     package mutating func encrypt(
         _ data: [UInt8], with key: ObjectHandle, using mechanism: Mechanism
     ) throws(PKCS11Error) -> [UInt8] {
+        guard mechanism.type == Mechanism.aesECB.type, key.isTokenObject, !data.isEmpty,
+            data.count.isMultiple(of: KnownBlock.bytes)
+        else { return try encryptAsGiven(data, with: key, using: mechanism) }
+        return try encryptWithKnownBlock(data, with: key) { data, key throws(PKCS11Error) in
+            try encryptAsGiven(data, with: key, using: mechanism)
+        }
+    }
+
+    private func encryptAsGiven(_ data: [UInt8], with key: ObjectHandle, using mechanism: Mechanism)
+        throws(PKCS11Error) -> [UInt8]
+    {
         let handle = handle
         var data = data
         return try singlePart(

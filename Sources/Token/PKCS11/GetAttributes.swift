@@ -1,5 +1,5 @@
-// Reading attributes (PKCS#11 v2.40 §5.7, C_GetAttributeValue): ask for the lengths, then for the values. An attribute
-// that the object lacks or may not reveal is simply absent from the answer.
+// Reading attributes (PKCS#11 v2.40 §5.7, C_GetAttributeValue). Values of a usual size take one call, and others one
+// more for their lengths. An attribute that the object lacks or may not reveal is simply absent from the answer.
 
 internal import CP11Kit
 
@@ -9,6 +9,8 @@ package typealias SizedAttribute = (type: AttributeType, length: Int)
 extension Session {
     /// What wolfPKCS11 returns if one of the attributes is missing. It says nothing about the others.
     private static let unavailable: ReturnValue = ReturnValue(rawValue: .max)
+    /// Fills the room for a value, to tell whether the module has written it.
+    private static let unwritten: UInt8 = 0xA5
 
     /// The attributes of `object` out of `types` that it has and reveals.
     package mutating func attributes(
@@ -29,6 +31,33 @@ extension Session {
     package mutating func attributes(
         of object: ObjectHandle, exactly types: [AttributeType]
     ) throws(PKCS11Error) -> Template {
+        let sized: [SizedAttribute] = types.compactMap { type in type.usualBytes.map { (type, $0) } }
+        guard sized.count == types.count, respectsRoom(for: object),
+            var values = try valuesIfFitting(object, sized)
+        else {
+            return try attributesAskingLengths(of: object, types)
+        }
+        // A module that reports a missing attribute need not also report that another one did not fit.
+        let absent: [AttributeType] = types.filter { !values.types.contains($0) }
+        guard absent.count > 1, absent.contains(where: \.isUnbounded) else { return values }
+        values.wipe()
+        return try attributesAskingLengths(of: object, types)
+    }
+
+    /// Nil if a value is longer than stated, or if the module cannot answer for all of them together.
+    private func valuesIfFitting(_ object: ObjectHandle, _ types: [SizedAttribute]) throws(PKCS11Error)
+        -> Template?
+    {
+        do {
+            return try readVerified(object, types, needsAll: true)
+        } catch  where [.bufferTooSmall, .answerOutOfBounds, Self.unavailable].contains(error.returnValue) {
+            return nil
+        }
+    }
+
+    private func attributesAskingLengths(of object: ObjectHandle, _ types: [AttributeType])
+        throws(PKCS11Error) -> Template
+    {
         try requireValid(object)
         let known: [SizedAttribute]
         do {
@@ -39,15 +68,12 @@ extension Session {
         return try readVerified(object, known)
     }
 
-    /// The same in one call instead of two, if no value is longer than stated.
+    /// The same with the sizes that the caller expects.
     package mutating func attributes(
         of object: ObjectHandle, sized types: [SizedAttribute]
     ) throws(PKCS11Error) -> Template {
-        do {
-            return try readVerified(object, types)
-        } catch  where [.bufferTooSmall, .answerOutOfBounds, Self.unavailable].contains(error.returnValue) {
-            return try attributes(of: object, types.map(\.type))
-        }
+        if let values = try valuesIfFitting(object, types) { return values }
+        return try attributesAskingLengths(of: object, types.map(\.type).filter(object.shape.mayHave))
     }
 
     /// How long the value of an attribute is; nil when the object lacks or hides it. The value stays in the token.
@@ -93,20 +119,22 @@ extension Session {
         try attributes(of: object, [key.type])[key]
     }
 
+    /// - Parameter needsAll: Throws if the module has stopped before it came to one of the attributes.
     func readValues(
-        _ object: ObjectHandle, _ known: [SizedAttribute]
+        _ object: ObjectHandle, _ known: [SizedAttribute], needsAll: Bool = false
     ) throws(PKCS11Error) -> Template {
         guard !known.isEmpty else { return Template() }
         var template = Template()
-        var isOutOfBounds = false
+        var (isOutOfBounds, hasUnwritten): (Bool, Bool) = (false, false)
         var storage = AttributeStorage(lengths: known.map(\.length))
         defer { storage.wipe() }
+        storage.fill(with: Self.unwritten)
         try getValues(object) { get in
             storage.withCKAttributes(types: known.map(\.type)) { pointer, count in
                 let result = get(pointer, count)
                 // The call may be a repetition.
                 template.wipe()
-                (template, isOutOfBounds) = (Template(), false)
+                (template, isOutOfBounds, hasUnwritten) = (Template(), false, false)
                 for (index, attribute) in known.enumerated() {
                     guard let answer = pointer?[index],
                         answer.ulValueLen != hsmcluster_unavailable_information
@@ -116,12 +144,20 @@ extension Session {
                         continue
                     }
                     let value = UnsafeRawBufferPointer(start: answer.pValue, count: Int(answer.ulValueLen))
+                    // Some modules stop at the first attribute that they do not reveal.
+                    if result != CKR_OK, !value.isEmpty, value.allSatisfy({ $0 == Self.unwritten }) {
+                        hasUnwritten = true
+                        continue
+                    }
                     template.attributes.append(.init(type: attribute.type, bytes: Array(value)))
                 }
                 return result
             }
         }
-        guard !isOutOfBounds else { throw PKCS11Error(.getAttributeValue, .answerOutOfBounds) }
+        guard !isOutOfBounds, !hasUnwritten || !needsAll else {
+            template.wipe()
+            throw PKCS11Error(.getAttributeValue, .answerOutOfBounds)
+        }
         return template
     }
 

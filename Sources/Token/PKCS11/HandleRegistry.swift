@@ -51,6 +51,9 @@ package final class HandleRegistry: Sendable {
     let verifiesObjects: Bool
     private let state = UnfairMutex(State())
     let temporaries: StoredTemporaries
+    let idleSessions: IdleSessions = IdleSessions()
+    /// By whether an object is a token object; see `Session.respectsRoom`.
+    let respectsRoom: Mutex<[Bool: Bool]> = Mutex([:])
     /// Settled by the first such use, until the module is unloaded.
     let visibility: Atomic<Visibility> = Atomic(.unknown)
 
@@ -99,6 +102,7 @@ package final class HandleRegistry: Sendable {
     func add(created handle: CK_OBJECT_HANDLE, identity: Template, shape: ObjectShape, record: ObjectRecord)
         -> ObjectHandle
     {
+        record.owner?.countObjects(1)
         state.withLock { state in
             state.enter(handle, Entry(record: record, identity: identity))
             if record.owner == nil { state.noteChange(handle) }

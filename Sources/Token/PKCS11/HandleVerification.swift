@@ -5,7 +5,7 @@
 
 extension Session {
     /// Errors after which the session cannot verify anything, and which say nothing about a key or an input.
-    private static let inconclusive: Set<ReturnValue> = [
+    static let inconclusive: Set<ReturnValue> = [
         .sessionHandleInvalid, .sessionClosed, .deviceRemoved, .tokenNotPresent, .userNotLoggedIn,
         .bufferTooSmall, .answerOutOfBounds,
     ]
@@ -37,13 +37,18 @@ extension Session {
             throw failure
         }
         do {
-            for object in objects { try verify(object, mayBeDestroyed: mayBeDestroyed) }
+            for object in objects where !object.defersVerification {
+                try verify(object, mayBeDestroyed: mayBeDestroyed)
+            }
         } catch {
             discard(&value)
             throw error
         }
         return value
     }
+
+    /// Verifies the calls that have been made with `deferringVerification`.
+    package func verifyDeferred(_ object: ObjectHandle) throws(PKCS11Error) { try verify(object) }
 
     /// Call before changing or destroying an object.
     func verifyBeforeChange(_ object: ObjectHandle) throws(PKCS11Error) {
@@ -53,15 +58,18 @@ extension Session {
     }
 
     /// Reads attributes together with the object's identity, which costs no further call.
-    func readVerified(_ object: ObjectHandle, _ wanted: [SizedAttribute]) throws(PKCS11Error) -> Template {
-        guard object.record != nil else { return try readValues(object, wanted) }
+    func readVerified(_ object: ObjectHandle, _ wanted: [SizedAttribute], needsAll: Bool = false)
+        throws(PKCS11Error) -> Template
+    {
+        guard object.record != nil else { return try readValues(object, wanted, needsAll: needsAll) }
         try requireValid(object)
         let identity = object.verifiedAttributes
         var values: Template
         do {
             // The identity comes first, because some modules stop at an attribute that they do not reveal.
             values = try readValues(
-                object, identity + wanted.filter { one in !identity.contains { $0.type == one.type } })
+                object, identity + wanted.filter { one in !identity.contains { $0.type == one.type } },
+                needsAll: needsAll)
         } catch {
             try verify(object)
             throw error

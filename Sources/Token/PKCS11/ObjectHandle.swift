@@ -14,6 +14,8 @@ package struct ObjectHandle: Hashable, Sendable {
     /// Known if this process has created the object. It is not part of the record, because a search can reuse that for
     /// another object that has taken the number.
     private let createdShape: ObjectShape?
+    /// See `deferringVerification`.
+    private(set) var defersVerification: Bool = false
 
     init(
         _ rawValue: CK_OBJECT_HANDLE, identity: Template = Template(), record: ObjectRecord? = nil,
@@ -29,6 +31,14 @@ package struct ObjectHandle: Hashable, Sendable {
     package init(number: UInt) { self.init(number) }
 
     package var number: UInt { rawValue }
+
+    /// A handle whose successful calls are not verified. Before the caller uses their results, it must either prove
+    /// that this key has computed them, or call `Session.verifyDeferred`.
+    package var deferringVerification: ObjectHandle {
+        var handle: ObjectHandle = self
+        handle.defersVerification = true
+        return handle
+    }
 
     /// False if this process knows that the handle no longer names its object. True proves nothing.
     package var isValid: Bool { record?.isPresent ?? true }
@@ -60,6 +70,7 @@ final class ObjectRecord: Sendable {
     let owner: SessionState?
     /// Set for a session object that has been renamed.
     let alias: TemporaryAlias?
+    let knownBlock: Mutex<KnownBlock?> = Mutex(nil)
     private let state = Atomic(State.present)
 
     init(login: LoginPeriod, owner: SessionState?, alias: TemporaryAlias? = nil) {

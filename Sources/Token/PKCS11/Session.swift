@@ -25,6 +25,8 @@ package struct Session: ~Copyable, Sendable {
     private var isBorrowed: Bool = false
     /// The multi-part operations in progress, if sessions are borrowed on this token.
     var claimed: Set<MultiPartFunction> = []
+    /// Set if it goes to `IdleSessions` in the end.
+    var pooledDuring: LoginPeriod?
 
     init(borrowing state: SessionState, like other: borrowing Session) {
         module = other.module
@@ -34,7 +36,7 @@ package struct Session: ~Copyable, Sendable {
         isBorrowed = true
     }
 
-    fileprivate init(_ token: Token, _ registry: HandleRegistry, _ state: SessionState) {
+    init(_ token: Token, _ registry: HandleRegistry, _ state: SessionState) {
         module = token.module
         slotID = token.slotID
         self.registry = registry
@@ -45,7 +47,10 @@ package struct Session: ~Copyable, Sendable {
     var handle: CK_SESSION_HANDLE { state.handle }
 
     /// Closes the session and destroys its session objects (C_CloseSession).
-    package consuming func close() throws(PKCS11Error) { try end() }
+    package consuming func close() throws(PKCS11Error) {
+        pooledDuring = nil
+        try end()
+    }
 
     deinit {
         // An error has no one to go to here, and nothing can be done about it.
@@ -54,6 +59,12 @@ package struct Session: ~Copyable, Sendable {
 
     private func end() throws(PKCS11Error) {
         guard !isBorrowed else { return abandonOperations() }
+        // A borrower could still be using it.
+        if let pooledDuring, registry.verifiesObjects, !registry.hidesSessionObjects,
+            registry.idleSessions.keep(state, login: pooledDuring)
+        {
+            return
+        }
         state.wasClosed.store(true, ordering: .relaxed)
         defer { registry.remove(state) }
         for object in registry.temporaries.objects(of: state) { try? destroy(object) }
@@ -126,8 +137,14 @@ extension Token {
         let flags = CKF_SERIAL_SESSION | (readWrite ? CKF_RW_SESSION : 0)
         for _ in 0..<Limits.reusedSessions {
             var handle: CK_SESSION_HANDLE = 0
-            try module.call(.openSession, module.functions.pointee.C_OpenSession) {
-                $0(slotID, flags, nil, nil, &handle)
+            do {
+                try module.call(.openSession, module.functions.pointee.C_OpenSession) {
+                    $0(slotID, flags, nil, nil, &handle)
+                }
+            } catch {
+                // Idle sessions may be what exceeds the HSM's limit.
+                guard closeIdleSessions(onlyExpired: false) else { throw error }
+                continue
             }
             let session = Session(self, registry, SessionState(handle))
             if registry.add(session.state) { return session }

@@ -19,6 +19,10 @@ final class SessionState: Sendable {
     let handle: CK_SESSION_HANDLE
     let wasClosed = Atomic(false)
     private let open = Atomic(true)
+    /// The session objects that it has created and that have not been destroyed.
+    private let objects: Atomic<Int> = Atomic(0)
+    /// A call has failed, and may have left an object or an operation behind.
+    private let hasFailed: Atomic<Bool> = Atomic(false)
     /// Locked during each call, so that the handle cannot change its holder meanwhile.
     private let latest = UnfairMutex<Verification?>(nil)
     /// See `SessionTurn`.
@@ -29,6 +33,14 @@ final class SessionState: Sendable {
     init(_ handle: CK_SESSION_HANDLE) { self.handle = handle }
 
     var isOpen: Bool { open.load(ordering: .sequentiallyConsistent) }
+
+    /// Whether it is certain to be as good as a new session.
+    var isReusable: Bool {
+        isOpen && objects.load(ordering: .sequentiallyConsistent) == 0
+            && !hasFailed.load(ordering: .sequentiallyConsistent)
+    }
+
+    func countObjects(_ change: Int) { objects.add(change, ordering: .sequentiallyConsistent) }
 
     /// Makes a call, unless the session has ended.
     func perform<Value>(_ function: Function, _ call: () throws(PKCS11Error) -> Value) throws(PKCS11Error)
@@ -45,6 +57,7 @@ final class SessionState: Sendable {
             do throws(PKCS11Error) {
                 return try call()
             } catch {
+                if function != .getAttributeValue { hasFailed.store(true, ordering: .sequentiallyConsistent) }
                 if error.returnValue == .sessionHandleInvalid || error.returnValue == .sessionClosed {
                     open.store(false, ordering: .sequentiallyConsistent)
                 }

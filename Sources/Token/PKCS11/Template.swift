@@ -114,6 +114,10 @@ struct AttributeStorage {
 
     mutating func wipe() { bytes.withUnsafeMutableBytes { PKCS11.wipe($0) } }
 
+    mutating func fill(with byte: UInt8) {
+        bytes.withUnsafeMutableBufferPointer { $0.update(repeating: byte) }
+    }
+
     /// Lends an array of attributes whose values point into this block; an empty value has no pointer.
     mutating func withCKAttributes<Result>(
         types: [AttributeType], _ body: (UnsafeMutablePointer<CK_ATTRIBUTE>?, CK_ULONG) -> Result

@@ -51,7 +51,7 @@ extension DataWorker {
     func owner(_ session: UInt64, _ client: DataClient) throws -> Monitor<DataSession> {
         let token = try service.custodian.dataToken()
         return try client.owner(session) { () throws(PKCS11Error) in
-            DataSession(try token.openSession(readWrite: true))
+            DataSession(try token.openPooledSession())
         }
     }
 

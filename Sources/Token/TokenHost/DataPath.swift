@@ -118,6 +118,7 @@ final class DataPath: Sendable {
     func followPolicy() {
         guard let service = service.look({ $0 }) else { return }
         service.invalidatePackagingIfWithdrawn()
+        service.sealingKey.expire()
         service.enforcesSessionKeyRules()
     }
 
@@ -160,7 +161,10 @@ final class DataService: RingService {
     let storageKeyRequest: Monitor<StorageKeyRequest> = Monitor(StorageKeyRequest())
     let receipts: ResultReceipts
     let proofs: ReplicaProofs
-    /// Counts the signatures of cluster keys, for their sample.
+    /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
+    let handles: UnfairMutex<[ObjectReference: ObjectHandle]> = UnfairMutex([:])
+    let sealingKey: SealingKeyCache = SealingKeyCache()
+    /// Counts the signatures that only the HSM can verify, for their sample.
     let signatures = Atomic<UInt64>(0)
     /// Until this time of `RingClock`, device errors are not blamed on the input.
     let unreliableUntil = Atomic<Int64>(.min)

@@ -31,7 +31,7 @@ final class DataStream {
     var isUnchecked = false
     /// An unchecked result has been computed.
     var hasResult = false
-    /// Set for a sampled signature, unless it cannot be verified.
+    /// Set for a signature that is verified.
     var verifier: StreamVerifier?
 
     /// Everything that went in and came out, for receipts. HSMs differ in how much output they hold back.
@@ -136,11 +136,9 @@ extension DataWorker {
                 if wire.family != .rsaPKCS { $0.lineage = lineage }
             }
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = reference, let key,
-                let publicKey = try sampledPublicKey(of: key, identifier, client)
+                let verifier = try streamVerifier(on: token, for: key, identifier, using: mechanism, client)
             {
-                stream.look {
-                    $0.verifier = try? StreamVerifier(on: token, publicKey, using: mechanism)
-                }
+                stream.look { $0.verifier = verifier }
             }
             guard client.add(stream, number, of: request.session) else {
                 throw DataRefusal(.deviceMemory, "the application has too many multi-part operations")

@@ -20,8 +20,11 @@ final class DataWorker: RingWorker {
     private var own: DataSession?
     /// Replaces `own` for one request.
     var borrowed: DataSession?
-    /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
-    private var handles: [ObjectReference: ObjectHandle] = [:]
+    /// The public keys for verifying signatures, by the private key's CKA_ID. An entry ends when the policy has another
+    /// public value for the key, and when a signature is invalid.
+    var verificationKeys: [[UInt8]: VerificationKey] = [:]
+    /// The keys whose public half could not be read at the last attempt.
+    var keysWithoutPublicHalf: Set<[UInt8]> = []
     private let crashSlot = CrashReporter.Slot()
     private var lane: RingLane?
     /// A thread that replaces a stuck one also finds old requests, but must not report that the HSM makes progress.
@@ -347,8 +350,11 @@ final class DataWorker: RingWorker {
     /// Finds a token object. Session objects must not match: they belong to other clients, who choose their CKA_ID.
     func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
-        if let known = handles[reference], known.isValid { return known }
-        if handles.removeValue(forKey: reference) != nil { service.proofs.invalidate(identifier) }
+        let known: ObjectHandle? = service.handles.withLock { handles in
+            handles[reference]?.isValid == false ? handles.removeValue(forKey: reference) : handles[reference]
+        }
+        if let known, known.isValid { return known }
+        if known != nil { service.proofs.invalidate(identifier) }
         let objectClass = ObjectClass(rawValue: UInt(objectClass))
         guard let found = try ownSession().session.findReplica(of: identifier, objectClass) else {
             return nil
@@ -357,8 +363,10 @@ final class DataWorker: RingWorker {
         if service.policy == nil, found.identity[.label]?.hasPrefix(TokenOperator.transportLabel) == true {
             return nil
         }
-        if handles.count >= Self.keptHandles { handles = [:] }
-        handles[reference] = found
+        service.handles.withLock { handles in
+            if handles.count >= Self.keptHandles { handles = [:] }
+            handles[reference] = found
+        }
         return found
     }
 
@@ -402,7 +410,7 @@ final class DataWorker: RingWorker {
             let handle = try key.map { try find($0, client) }
             let output: [UInt8]?
             if function == .sign, case .clusterKey(CKO.PRIVATE_KEY, let identifier)? = key, let handle {
-                output = try sampledSignature(of: input, with: handle, identifier, using: mechanism, client)
+                output = try verifiedSignature(of: input, with: handle, identifier, using: mechanism, client)
             } else {
                 output = try data(function, handle, mechanism, input, signature)
             }

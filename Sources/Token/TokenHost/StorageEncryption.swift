@@ -3,7 +3,7 @@ import OperationWire
 import PKCS11
 import SoftwareVault
 
-// Authenticated encryption of data that is kept outside the token hosts. Each message has its own AES-256-GCM key: the
+// Authenticated encryption of data that is kept outside the token hosts. The AES-256-GCM key of a message is the
 // encryption of a random salt under the storage key, computed by the HSM. This needs only CKM_AES_ECB of the HSM;
 // vendors disagree about GCM. The format is version (1 byte), salt (32), nonce (12), ciphertext, tag (16).
 
@@ -98,12 +98,23 @@ extension DataWorker {
     func seal(_ plaintext: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)
         throws -> [UInt8]
     {
-        let salt = (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max))
+        var sealing: (salt: [UInt8], key: [UInt8]) = try sealingKey(for: content)
+        defer { sealing.key.zero() }
+        return try [Self.sealVersion] + sealing.salt
+            + SoftwareVault.seal(plaintext, under: sealing.key, bound: content.associatedData(slot))
+    }
+
+    private func sealingKey(for content: SealedContent) throws -> (salt: [UInt8], key: [UInt8]) {
+        func newSalt() -> [UInt8] {
+            (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max)) }
         }
-        var key = try messageKey(salt, for: content)
-        defer { key.zero() }
-        return try [Self.sealVersion] + salt
-            + SoftwareVault.seal(plaintext, under: key, bound: content.associatedData(slot))
+        guard content == .sessionKey, let storageKey = service.policy?.current.storageKey else {
+            let salt: [UInt8] = newSalt()
+            return (salt, try messageKey(salt, for: content))
+        }
+        let origin: SealingKeyCache.Origin = SealingKeyCache.Origin(
+            storageKey: storageKey, epoch: service.packagingEpoch.load(ordering: .relaxed))
+        return try service.sealingKey.key(from: origin, newSalt: newSalt) { try messageKey($0, for: content) }
     }
 
     func unseal(_ message: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)

@@ -4,18 +4,23 @@ import PKCS11
 import SoftwareVault
 import TokenOperations
 
-// Verifies a sample of the signatures of cluster keys with their public keys. Most signatures are randomized, so a
-// second HSM's signature would show nothing.
+// Verifies the signatures of cluster keys with their public keys. Most signatures are randomized, so a second HSM's
+// signature would show nothing. OpenSSL verifies every one that it can, which also proves that the handle has named the
+// right key. The HSM verifies a sample of the others.
 
-/// The public half of a key whose signature is in the sample.
-struct SampledKey {
+/// The public half of a cluster key.
+struct VerificationKey {
     /// The CKA_ID of the private key.
     let identifier: [UInt8]
     fileprivate let kind: ApplicationKey.Kind
     fileprivate let parts: [ObjectAttribute]
+    /// The key policy's `publicValueRule` that it has been checked against.
+    fileprivate let rule: [UInt8]?
+    /// Nil if OpenSSL lacks the algorithm.
+    fileprivate let software: PublicKey?
 
     fileprivate func verification(_ mechanism: Mechanism) -> SignatureVerification? {
-        PublicKey(kind, parts).flatMap { SignatureVerification($0, mechanism) }
+        software.flatMap { SignatureVerification($0, mechanism) }
     }
 
     fileprivate var template: Template {
@@ -37,12 +42,15 @@ struct StreamVerifier {
         case hsm(DataStream)
     }
 
-    fileprivate let key: SampledKey
+    fileprivate let key: VerificationKey
     fileprivate let method: Method
 
-    init(on token: Token, _ key: SampledKey, using mechanism: Mechanism) throws {
+    fileprivate init(
+        on token: Token, _ key: VerificationKey, by verification: SignatureVerification?,
+        using mechanism: Mechanism
+    ) throws {
         self.key = key
-        if let verification = key.verification(mechanism) {
+        if let verification {
             method = .software(verification)
             return
         }
@@ -66,17 +74,28 @@ struct StreamVerifier {
 }
 
 extension DataWorker {
-    /// Signs, and withholds a sampled signature that is invalid.
-    func sampledSignature(
+    private static let keptKeys: Int = 1_024
+
+    /// Signs, and withholds a signature that is found invalid.
+    func verifiedSignature(
         of input: [UInt8], with key: ObjectHandle, _ identifier: [UInt8], using mechanism: Mechanism,
         _ client: DataClient
     ) throws -> [UInt8] {
-        func sign() throws -> [UInt8] { try data(.sign, key, mechanism, input, []) ?? [] }
-        let signature: [UInt8] = try sign()
-        guard let publicKey = try sampledPublicKey(of: key, identifier, client),
-            try verdict(on: signature, of: input, publicKey, mechanism) == false
-        else { return signature }
-        let second: [UInt8] = try sign()
+        func sign(_ key: ObjectHandle) throws -> [UInt8] { try data(.sign, key, mechanism, input, []) ?? [] }
+        guard let (publicKey, verification) = try check(of: key, identifier, using: mechanism, client) else {
+            return try sign(key)
+        }
+        let signature: [UInt8] = try sign(verification == nil ? key : key.deferringVerification)
+        if let verification {
+            verification.add(input)
+            if verification.accepts(signature) { return signature }
+            // A handle that names another key is not the HSM's fault.
+            try ownSession().session.verifyDeferred(key)
+        } else if try verdict(on: signature, of: input, publicKey, mechanism) != false {
+            return signature
+        }
+        verificationKeys[identifier] = nil
+        let second: [UInt8] = try sign(key)
         guard try verdict(on: second, of: input, publicKey, mechanism) == true else {
             throw suspicion(identifier, client)
         }
@@ -84,7 +103,17 @@ extension DataWorker {
         return second
     }
 
-    /// Throws if the signature of a sampled stream is invalid. Its input is gone, so it cannot be signed again here.
+    /// Nil if the signature of a multi-part operation is not verified.
+    func streamVerifier(
+        on token: Token, for key: ObjectHandle, _ identifier: [UInt8], using mechanism: Mechanism,
+        _ client: DataClient
+    ) throws -> StreamVerifier? {
+        try check(of: key, identifier, using: mechanism, client).flatMap {
+            try? StreamVerifier(on: token, $0.key, by: $0.verification, using: mechanism)
+        }
+    }
+
+    /// Throws if the signature of a stream is invalid. Its input is gone, so it cannot be signed again here.
     func verify(_ signature: [UInt8], by verifier: StreamVerifier, _ client: DataClient) throws {
         let isValid: Bool? =
             switch verifier.method {
@@ -98,26 +127,51 @@ extension DataWorker {
                     }
                 }
             }
-        if isValid == false { throw suspicion(verifier.key.identifier, client) }
+        guard isValid == false else { return }
+        verificationKeys[verifier.key.identifier] = nil
+        throw suspicion(verifier.key.identifier, client)
     }
 
-    /// Counts a signature. Returns the public key if the signature is in the sample and that key is known.
-    func sampledPublicKey(of key: ObjectHandle, _ identifier: [UInt8], _ client: DataClient) throws
-        -> SampledKey?
-    {
-        let number = service.signatures.add(1, ordering: .relaxed).newValue
-        guard service.policy?.current.resultChecks?.samples(call: number) == true else { return nil }
-        var known: SampledKey?
+    /// How the next signature is verified: in software, or else by the HSM. Nil if it is not.
+    private func check(
+        of key: ObjectHandle, _ identifier: [UInt8], using mechanism: Mechanism, _ client: DataClient
+    ) throws -> (key: VerificationKey, verification: SignatureVerification?)? {
+        guard let policy = service.policy?.current, let settings = policy.resultChecks, settings.sample > 0
+        else { return nil }
+        let rule: [UInt8]? = policy.keys[identifier]?.value(CKA.publicValueRule)
+        var isSampled: Bool { settings.samples(call: service.signatures.add(1, ordering: .relaxed).newValue) }
+        if let known = verificationKeys[identifier], known.rule == rule {
+            let verification: SignatureVerification? = known.verification(mechanism)
+            return verification != nil || isSampled ? (known, verification) : nil
+        }
+        // Only the sample tries again to read a public key that the HSM has not revealed.
+        guard !keysWithoutPublicHalf.contains(identifier) || isSampled else { return nil }
+        if verificationKeys.count + keysWithoutPublicHalf.count >= Self.keptKeys {
+            (verificationKeys, keysWithoutPublicHalf) = ([:], [])
+        }
+        guard let found = try checkedPublicKey(of: key, identifier, rule: rule, client) else {
+            keysWithoutPublicHalf.insert(identifier)
+            return nil
+        }
+        let wasSampled: Bool = keysWithoutPublicHalf.remove(identifier) != nil
+        verificationKeys[identifier] = found
+        let verification: SignatureVerification? = found.verification(mechanism)
+        return verification != nil || wasSampled || isSampled ? (found, verification) : nil
+    }
+
+    private func checkedPublicKey(
+        of key: ObjectHandle, _ identifier: [UInt8], rule: [UInt8]?, _ client: DataClient
+    ) throws -> VerificationKey? {
+        var known: VerificationKey?
         do {
-            known = try self.publicKey(of: key, identifier)
-        } catch let error as PKCS11Error where !error.isTransient {
+            known = try self.publicKey(of: key, identifier, rule: rule)
+        } catch let error as PKCS11Error where !error.isTransient && !error.isInvalidHandle {
             // An HSM that does not reveal the public key must still be able to sign.
         }
         guard let publicKey = known else { return nil }
         // The modulus comes from the replica, so another RSA key would confirm its own signatures.
         if let modulus = publicKey.parts.value(CKA.MODULUS), !modulus.isEmpty,
-            let expected = service.policy?.current.keys[identifier]?.value(CKA.publicValueRule),
-            KeyPolicy.modulusDigest(modulus) != expected
+            let rule, KeyPolicy.modulusDigest(modulus) != rule
         {
             throw suspicion(identifier, client)
         }
@@ -125,7 +179,9 @@ extension DataWorker {
     }
 
     /// Nil if neither OpenSSL nor the HSM verifies such signatures.
-    private func verdict(on signature: [UInt8], of input: [UInt8], _ key: SampledKey, _ mechanism: Mechanism)
+    private func verdict(
+        on signature: [UInt8], of input: [UInt8], _ key: VerificationKey, _ mechanism: Mechanism
+    )
         throws
         -> Bool?
     {
@@ -164,16 +220,17 @@ extension DataWorker {
         service.receipts.note(.suspect, identifier, by: caller)
     }
 
-    private func publicKey(of key: ObjectHandle, _ identifier: [UInt8]) throws -> SampledKey? {
-        guard let type = try ownSession().session.attribute(.keyType, of: key),
+    private func publicKey(of key: ObjectHandle, _ identifier: [UInt8], rule: [UInt8]?) throws
+        -> VerificationKey?
+    {
+        guard let type = try key.shape.keyType ?? ownSession().session.attribute(.keyType, of: key),
             let kind = ApplicationKey.Kind(keyType: UInt64(type.rawValue)), let pair = kind.pair
         else { return nil }
         var parts = try attributes(key, pair.sharedAttributes).map { ($0.type, $0.value) }
-        if let type = pair.publicValue {
-            parts.append((type, service.policy?.current.keys[identifier]?.value(CKA.publicValueRule)))
-        }
+        if let type = pair.publicValue { parts.append((type, rule)) }
         guard parts.allSatisfy({ $0.1 != nil }) else { return nil }
-        return SampledKey(
-            identifier: identifier, kind: kind, parts: parts.map { ObjectAttribute($0.0, $0.1 ?? []) })
+        let known: [ObjectAttribute] = parts.map { ObjectAttribute($0.0, $0.1 ?? []) }
+        return VerificationKey(
+            identifier: identifier, kind: kind, parts: known, rule: rule, software: PublicKey(kind, known))
     }
 }

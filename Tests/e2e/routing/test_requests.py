@@ -1,0 +1,146 @@
+"""Counts the requests that transactions send to the HSMs, with default settings over TLS."""
+
+import os
+import random
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from cryptography.hazmat.primitives import cmac
+from cryptography.hazmat.primitives.ciphers import algorithms
+
+from e2e.routing.costs import assert_within
+from e2e.support.commands import wait_for
+from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.session import AES, P256, outcome, software_encrypt
+from e2e.vendors.cms import BLOCK, connect
+
+HSMS = ("hsm-a", "hsm-b")
+LABEL = "CMS MK 4099"
+VALUE = bytes(range(32))
+REPETITIONS = 40
+# The client of a network HSM answers these by itself.
+LOCAL = {"C_FindObjects", "C_FindObjectsFinal", "C_GetInfo", "C_GetSessionInfo", "C_GetSlotList"}
+LOCAL |= {f"C_{function}Init" for function in ("Encrypt", "Decrypt", "Digest", "Sign", "Verify")}
+
+pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(HSMS, ""))]
+
+
+def counted(cluster, action):
+    before = {name: len(cluster.calls(name)) for name in HSMS}
+    action()
+    # The provider does not wait for the destruction of session keys.
+    time.sleep(0.1)
+    return Counter(call for name in HSMS for call in cluster.calls(name)[before[name] :] if call not in LOCAL)
+
+
+def master_key(cms):
+    return cms.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, SIGN=True, VERIFY=True, VALUE=VALUE)
+
+
+def challenge(session, master):
+    serial = os.urandom(16)
+    how = Mechanism("AES_ECB_ENCRYPT_DATA", (serial, 16))
+    template = AES | {"TOKEN": False, "VALUE_LEN": 16, "SENSITIVE": True, "ENCRYPT": True}
+    key = session("C_DeriveKey", how, master, template, Words())
+    assert session.encrypt(key) == software_encrypt(software_encrypt(VALUE, serial), BLOCK)
+    session("C_DestroyObject", key)
+
+
+def escrow(cms, wrapper):
+    templates = {"TOKEN": False, "EC_PARAMS": P256}, {"TOKEN": False, "SIGN": True, "EXTRACTABLE": True}
+    pair = cms("C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), *templates, Words(), Words())
+    cms.get(pair[0], "EC_POINT")
+    cms("C_WrapKey", Mechanism("AES_KEY_WRAP_PAD"), wrapper, pair[1], Buffer(512))
+    for key in pair:
+        cms("C_DestroyObject", key)
+
+
+def test_transactions_stay_within_their_requests(cluster):
+    def card():
+        session = cms.another()
+        challenge(session, master)
+        session("C_CloseSession")
+
+    def measure():
+        totals = {}
+        for name, (action, _) in transactions.items():
+            calls = counted(cluster, lambda action=action: [action() for _ in range(REPETITIONS)])
+            totals[name] = round(calls.total() / REPETITIONS)
+        return totals
+
+    cms = connect(cluster)
+    master, wrapper, (_, signer) = master_key(cms), cms.generate("wrapper", WRAP=True), cms.generate_pair("signer")
+    body = {"master": LABEL, "method": "an10922", "input": "04112233445566"}
+    transactions = {
+        "sign": (lambda: cms.sign(signer), 1),
+        "encrypt": (lambda: cms.encrypt(master), 2),
+        "read a card key": (lambda: cms.derive(master), 8),
+        "challenge": (lambda: challenge(cms, master), 12),
+        "challenge in a new session": (card, 12),
+        "escrow": (lambda: escrow(cms, wrapper), 14),
+        "diversify": (lambda: cluster.call("/v1/diversifications", body), 4),
+    }
+    assert_within({name: limit for name, (_, limit) in transactions.items()}, measure)
+    closed = sum(cluster.calls(name).count("C_CloseSession") for name in HSMS)
+    card()
+    wait_for("a closed session", lambda: sum(cluster.calls(name).count("C_CloseSession") for name in HSMS) > closed)
+
+
+def test_the_cards_of_a_batch_share_their_requests(cluster):
+    def derive(cards):
+        status, keys = cluster.call("/v1/diversifications", cards)
+        assert status == 200
+        return keys
+
+    connect(cluster).create(LABEL, **AES, DERIVE=True, VALUE=VALUE)
+    cards = [{"master": LABEL, "method": "an10922", "input": f"{number:014x}"} for number in range(64)]
+    singly = [derive([card])[0] for card in cards]
+    assert len({key["result"]["kcv"] for key in singly}) == len(cards)
+    assert derive(cards) == singly
+    assert_within({"batch": 2 * len(cards)}, lambda: {"batch": counted(cluster, lambda: derive(cards)).total()})
+
+
+def test_a_token_host_searches_once_for_each_key(cluster):
+    def work(session):
+        for key, value in random.sample(list(keys.items()) * 3, 3 * len(keys)):
+            mac = cmac.CMAC(algorithms.AES(value))
+            mac.update(BLOCK)
+            assert session.sign(key, "AES_CMAC") == mac.finalize()
+
+    cms = connect(cluster)
+    values = [os.urandom(32) for _ in range(10)]
+    keys = {cms.import_key(f"key {number}", value, SIGN=True): value for number, value in enumerate(values)}
+    for name in HSMS:
+        cluster.order(name, "latency 10")
+    sessions = [cms.another() for _ in range(16)]
+    with ThreadPoolExecutor(len(sessions)) as pool:
+        calls = counted(cluster, lambda: list(pool.map(work, sessions)))
+    # A search by each worker would make up to eight times as many. Routine scans and races add a few.
+    assert calls["C_FindObjectsInit"] <= 3 * len(HSMS) * len(keys)
+
+
+def test_no_corrupt_signature_is_returned(cluster):
+    cms = connect(cluster)
+    public, private = cms.generate_pair("signer")
+    cluster.order("hsm-a", "C_Sign corrupt")
+    signatures = []
+    while not cluster.corruptions("hsm-a") or len(signatures) < 50:
+        signatures.append(cms.sign(private))
+    cluster.order("hsm-a")
+    assert {outcome(cms.verify, "ECDSA", public, signature) for signature in signatures} == {"OK"}
+
+
+@pytest.mark.parametrize("fault", ["C_EncryptInit renumber once", "C_Encrypt corrupt once"])
+def test_a_known_block_does_not_hide_another_key(cluster, fault):
+    cms = connect(cluster)
+    values = [os.urandom(32) for _ in range(3)]
+    labels = [f"CMS MK {number}" for number in (4099, 4100, 4101)]
+    keys = {cms.import_key(label, value, ENCRYPT=True): value for label, value in zip(labels, values, strict=True)}
+    for faulty in [], HSMS[:1], HSMS if "renumber" in fault else []:
+        for name in HSMS:
+            cluster.order(name, *[fault] * (name in faulty))
+        for key, value in list(keys.items()) * 3:
+            data = os.urandom(64)
+            assert cms.encrypt(key, data) == software_encrypt(value, data)

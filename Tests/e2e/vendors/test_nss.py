@@ -2,7 +2,7 @@
 
 import pytest
 
-from e2e.support.cryptoki import Buffer, Mechanism, Words
+from e2e.support.cryptoki import Buffer, Mechanism, Query, Words
 from e2e.support.session import AES, BLOCK, outcome
 
 pytestmark = [
@@ -51,3 +51,11 @@ def test_token_pair_whose_public_key_has_fewer_uses_is_generated(cluster):
         public, private = session("C_GenerateKeyPair", mechanism, public, private, Words(), Words())
         session.verify("SHA256_RSA_PKCS", public, session.use("Sign", "SHA256_RSA_PKCS", private))
         assert session.flags(public, "ENCRYPT") == [False]
+
+
+def test_a_long_value_is_read_whole_although_nss_ignores_the_room_for_it(cluster):
+    with cluster.application() as session:
+        for length in 16, 1024, 1025, 30_000:
+            value = bytes(index % 251 for index in range(length))
+            stored = session.create("long", TOKEN=False, CLASS="CKO_DATA", VALUE=value)
+            assert session("C_GetAttributeValue", stored, Query(["VALUE"], 32_768))["VALUE"] == value

@@ -61,6 +61,8 @@ final class DataClient: Sendable {
         var isWeak = false
         /// Read-only attributes such as CKA_LOCAL as of generation. They replace those of an unwrapped copy.
         var history: [ObjectAttribute] = []
+        /// The components of a generated public key, which have been read for its package and cannot change.
+        var publicComponents: [ObjectAttribute] = []
         /// See `SessionKeyPackage`.
         var sealedPackage: [UInt8]?
         /// The package of the generated key that this is a copy of.

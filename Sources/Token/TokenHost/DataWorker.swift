@@ -436,6 +436,11 @@ final class DataWorker: RingWorker {
             let owned: DataClient.Owned? = client.owned(reference)
             let history: [ObjectAttribute] = owned?.history ?? []
             let object: ObjectHandle = try find(reference, client, .objectHandle)
+            if let known = owned?.publicComponents, !types.isEmpty,
+                types.allSatisfy({ known.value($0) != nil })
+            {
+                return .attributes(types.map { .init(type: $0, value: known.value($0), isSensitive: false) })
+            }
             var results: [OperationReply.AttributeResult] = try attributes(object, types, isRequested: true)
                 .map { result in
                     history.value(result.type).map { .init(type: result.type, value: $0, isSensitive: false) }

@@ -1,7 +1,7 @@
 import ClusterModel
 import RingLink
 
-// The key of a package costs a request, and a key pair has two packages. Packages that are sealed within one second
+// The key of a package costs a request, and a key pair has two packages. Packages that are sealed within ten seconds
 // therefore share their salt and key. Each still has a random nonce.
 
 /// The latest key for packages. It ends after its lifetime, or when the storage key or `packagingEpoch` changes.
@@ -20,7 +20,7 @@ final class SealingKeyCache: Sendable {
         var isConfirmed: Bool = false
     }
 
-    private static let lifetimeNanoseconds: Int64 = 1_000_000_000
+    private static let lifetimeNanoseconds: Int64 = 10_000_000_000
     private let entry: UnfairMutex<Entry?> = UnfairMutex(nil)
 
     /// The caller erases the key.

@@ -223,8 +223,13 @@ extension DataWorker {
         else {
             throw DataRefusal(.functionFailed)
         }
-        let records = contents.indices.map {
+        var records = contents.indices.map {
             contents[$0].record(handles[$0], session: session, sealed: sealed[$0], expendableUse: use)
+        }
+        if last > 0 {
+            records[0].publicComponents = contents[0].template.filter {
+                Self.publicComponents.contains($0.type)
+            }
         }
         made.handles = []
         return .packaged(

@@ -14,7 +14,9 @@ extension TokenOperator {
 
     /// What wraps and unwraps in this way; nil when the token has nothing.
     func mechanism(for wrap: KeyWrap) throws -> Mechanism? {
-        if let known = wrapMechanisms[wrap], wrapTrialsDue[wrap].map({ .now < $0 }) ?? true { return known }
+        if let known = cache.wrapTrials.withLock({ $0[wrap] }), known.due.map({ .now < $0 }) ?? true {
+            return known.mechanism
+        }
         let listed = try token.mechanisms()
         let found = try wrap.numbers.first { number in
             guard listed.contains(number) else { return false }
@@ -22,9 +24,11 @@ extension TokenOperator {
             return try number == .aesKeyWrap || wrapsAsExpected(wrap, wrap.mechanism(number))
         }
         let mechanism = found.map(wrap.mechanism)
-        wrapMechanisms[wrap] = .some(mechanism)
         let hasFailed = found == nil && wrap.numbers.contains(where: listed.contains)
-        wrapTrialsDue[wrap] = hasFailed ? .now + Self.wrapTrialPause : nil
+        cache.wrapTrials.withLock {
+            $0[wrap] = TokenCache.WrapTrial(
+                mechanism: mechanism, due: hasFailed ? .now + Self.wrapTrialPause : nil)
+        }
         return mechanism
     }
 

@@ -112,7 +112,7 @@ final class TrialRun {
     private func tryTransport() throws {
         try trial("import a key in plaintext", .noPlainImport, hsm.createPlaintextKey)
         hsm.cache.wrapsWithSHA256.withLock { $0 = nil }
-        hsm.wrapMechanisms = [:]
+        hsm.cache.wrapTrials.withLock { $0 = [:] }
         var transport: TokenOperator.TrialTransportKey?
         try trial("generate or find a transport key", .noImport) { transport = try hsm.trialTransportKey() }
         guard let transport else { return }

@@ -1,5 +1,5 @@
 // Wraps generated session keys for other endpoints in the format used for replication. An application waits for this,
-// so the intermediate AES key is generated and wrapped for each transport key once per session, not once per key.
+// so the intermediate AES key is generated and wrapped for each transport key once, and shared by the sessions.
 
 import ClusterModel
 import PKCS11
@@ -36,6 +36,9 @@ extension TokenOperator {
             return try wrapSessionKey(key, secretBytes: secretBytes, for: destinations, epoch: epoch)
         }
         if intermediateKey?.handle.isValid == false { intermediateKey = nil }
+        if intermediateKey == nil, !session.registry.hidesSessionObjects {
+            intermediateKey = cache.intermediateKey.withLock { $0?.handle.isValid == true ? $0 : nil }
+        }
         var encrypted: [KeyWrap: [UInt8]] = [:]
         return try destinations.compactMapValues { destination in
             try EndpointRequest.transportKey.validate(destination)
@@ -92,8 +95,11 @@ extension TokenOperator {
                 epoch: epoch)
         if key.epoch != epoch { (key.epoch, key.wrapped) = (epoch, [:]) }
         intermediateKey = key
-        let wrapped = try key.wrapped[destination] ?? encrypt(key.handle, for: destination)
-        intermediateKey?.wrapped[destination] = wrapped
+        if let wrapped = key.wrapped[destination] { return (key.handle, wrapped) }
+        let wrapped: [UInt8] = try encrypt(key.handle, for: destination)
+        key.wrapped[destination] = wrapped
+        intermediateKey = key
+        cache.intermediateKey.withLock { $0 = key }
         return (key.handle, wrapped)
     }
 }

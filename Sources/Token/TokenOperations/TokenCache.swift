@@ -11,6 +11,17 @@ package final class TokenCache: Sendable {
         var count = 0
     }
 
+    struct WrapTrial {
+        /// Nil if the token cannot wrap in this way.
+        var mechanism: Mechanism?
+        /// When a failed trial is repeated. The HSM may only have been faulty at that time.
+        var due: ContinuousClock.Instant?
+    }
+
+    /// What wraps a key in each way, as far as it was asked for. Cleared by a qualification.
+    let wrapTrials: Mutex<[KeyWrap: WrapTrial]> = Mutex([:])
+    /// The latest key for wrapping session keys. It ends when any session that has used it ends.
+    let intermediateKey: Mutex<IntermediateKey?> = Mutex(nil)
     /// The token's description, for a new session on which C_GetTokenInfo fails. Every other new session replaces it.
     let tokenInfo = Mutex<TokenInfo?>(nil)
     /// Whether the token derives by encrypting data, per cipher. Cleared by `expireTrials`.

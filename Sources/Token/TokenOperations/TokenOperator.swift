@@ -21,11 +21,7 @@ package final class TokenOperator {
     /// Master keys that cards' keys were derived from, by CKA_ID. An entry is replaced when its handle is invalid.
     var masters: [[UInt8]: MasterObject] = [:]
     private var lastDetails: (mechanisms: [MechanismType], details: [MechanismDescription])?
-    /// What wraps a key in each way, as far as it was asked for; nil for what the token cannot do.
-    var wrapMechanisms: [KeyWrap: Mechanism?] = [:]
-    /// When an entry that records a failed trial expires. The HSM may only have been faulty at that time.
-    var wrapTrialsDue: [KeyWrap: ContinuousClock.Instant] = [:]
-    /// Wraps session keys; generated on first use.
+    /// Wraps session keys. It is taken from the cache or generated on first use.
     var intermediateKey: IntermediateKey?
     /// Session keys with input that is valid for them. An entry is replaced after any error but CKR_DEVICE_MEMORY.
     var validInputs: [InputKind: (key: ObjectHandle, input: [UInt8])] = [:]
@@ -54,6 +50,12 @@ package final class TokenOperator {
         } catch {
             throw EndpointFailure(error, during: "open a session")
         }
+    }
+
+    deinit {
+        // A session is given up after a failure, which a damaged intermediate key may have caused.
+        let handle: ObjectHandle? = intermediateKey?.handle
+        cache.intermediateKey.withLock { if $0?.handle == handle { $0 = nil } }
     }
 
     /// True when the token counts this session as logged in, or asks for no login.

@@ -79,7 +79,7 @@ def test_transactions_stay_within_their_requests(cluster):
         "read a card key": (lambda: cms.derive(master), 8),
         "challenge": (lambda: challenge(cms, master), 12),
         "challenge in a new session": (card, 12),
-        "escrow": (lambda: escrow(cms, wrapper), 14),
+        "escrow": (lambda: escrow(cms, wrapper), 13),
         "diversify": (lambda: cluster.call("/v1/diversifications", body), 4),
     }
     assert_within({name: limit for name, (_, limit) in transactions.items()}, measure)

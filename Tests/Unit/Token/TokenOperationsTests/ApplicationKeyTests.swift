@@ -84,7 +84,9 @@ extension Bench {
         func oneStep() throws -> Bench {
             let bench = try Bench()
             #expect(try bench.endpoint.mechanism(for: .padded)?.type != .rsaAESKeyWrap)
-            bench.endpoint.wrapMechanisms = [.plain: nil, .padded: .rsaAESKeyWrap(hash: .sha1), .cbc: nil]
+            bench.endpoint.cache.wrapTrials.withLock {
+                $0 = [.plain: .init(), .padded: .init(mechanism: .rsaAESKeyWrap(hash: .sha1)), .cbc: .init()]
+            }
             return bench
         }
         try expectCopy(of: one, from: Bench(), to: oneStep())

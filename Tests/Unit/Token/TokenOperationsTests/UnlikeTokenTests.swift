@@ -12,7 +12,7 @@ import Testing
     private func encryptingBench() throws -> Bench {
         let bench = try Bench()
         bench.endpoint.cache.derivations.withLock { $0 = [.aes: false, .tripleDES: false] }
-        bench.endpoint.wrapMechanisms = [.plain: nil, .padded: nil, .cbc: nil]
+        bench.endpoint.cache.wrapTrials.withLock { $0 = [.plain: .init(), .padded: .init(), .cbc: .init()] }
         return bench
     }
 
@@ -20,11 +20,12 @@ import Testing
         let bench = try Bench()
         let endpoint = bench.endpoint
         defer { withExtendedLifetime(bench) {} }
-        endpoint.wrapMechanisms = [.padded: nil]
-        endpoint.wrapTrialsDue = [.padded: .now + .seconds(600)]
+        endpoint.cache.wrapTrials.withLock { $0 = [.padded: .init(due: .now + .seconds(600))] }
         #expect(try endpoint.mechanism(for: .padded) == nil)
-        endpoint.wrapTrialsDue = [.padded: .now]
-        #expect(try endpoint.mechanism(for: .padded) != nil && endpoint.wrapTrialsDue.isEmpty)
+        endpoint.cache.wrapTrials.withLock { $0 = [.padded: .init(due: .now)] }
+        #expect(try endpoint.mechanism(for: .padded) != nil)
+        let due = endpoint.cache.wrapTrials.withLock { $0[.padded]?.due }
+        #expect(due == nil)
     }
 
     @Test(arguments: KeyAlgorithm.allCases)

@@ -1,7 +1,7 @@
 import ClusterModel
 
-// A hedge doubles the work of a call, and a session key may first have to be restored for it. On HSMs that are only busy
-// or distant, that makes every call later still. An attempt is therefore judged by the usual time of its type, and
+// A hedge doubles the work of a call, and a session key may first have to be restored for it. On HSMs that are only
+// busy or distant, that makes every call later still. An attempt is therefore judged by the usual time of its type, and
 // hedges away from a route that completes other calls have a budget.
 
 extension EndpointBoard {

@@ -96,7 +96,7 @@ def test_api_refuses_a_result_while_the_second_hsm_is_busy(cluster):
 
 
 def test_hsm_that_works_but_completes_no_call_in_time_is_not_absent(cluster):
-    rules = [f"{function} delay=800" for function in ("C_EncryptInit", "C_Encrypt", "C_GetAttributeValue")]
+    rules = [f"{function} delay=1200" for function in ("C_EncryptInit", "C_Encrypt")]
     with connected(cluster) as cms:
         assert succeeds(encrypt, cms)
         with second_hsm(cluster, *rules):

@@ -4,7 +4,7 @@ import pytest
 from cryptography.hazmat.primitives.keywrap import aes_key_wrap
 
 from e2e.support.cluster import MODULES, NSS_VARIABLES, STACK_PIN, STACKS
-from e2e.support.commands import wait_for
+from e2e.support.commands import eventually, wait_for
 from e2e.support.cryptoki import Mechanism, Words
 from e2e.support.session import AES, BLOCK, KEY_GENERATION, P256, check_value, outcome, software_encrypt
 
@@ -172,10 +172,15 @@ def test_session_keys_keep_their_defaults_when_the_oldest_hsm_is_removed(cluster
         expected = observe_old()
         assert expected["derived"] == ([False, True, True], "KEY_UNEXTRACTABLE", "OK")
         add(cluster, successor)
+        # A token host notices another make up to a second late. The old keys must stay where they are meanwhile.
+        serve_from(cluster, successor, ["hsm-a"])
+        new = create_keys(session, session.key("master"))["created"]
+        wait_for("the key to be protected", lambda: outcome(session.wrap, wrapping, new) == "KEY_UNEXTRACTABLE")
         cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
         assert observe_old() == expected
         assert outcome(session.get, old["derived"], "VALUE") == "ATTRIBUTE_SENSITIVE"
-        assert session.flags(create_keys(session, master)["created"], "EXTRACTABLE") == [True]
+        # Token hosts reread the key policy every 100 ms.
+        eventually(lambda: session.flags(create_keys(session, master)["created"], "EXTRACTABLE"), [True])
 
 
 @pytest.mark.short

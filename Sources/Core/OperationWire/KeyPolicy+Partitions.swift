@@ -47,6 +47,7 @@ extension KeyPolicy {
     private static let faultIdentifier = Array("faulty endpoint".utf8)
     private static let mechanismIdentifier = Array("declared vendor mechanism".utf8)
     private static let defaultsIdentifier = Array("template defaults".utf8)
+    private static let makesIdentifier: [UInt8] = Array("other makes".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
     func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
@@ -69,6 +70,7 @@ extension KeyPolicy {
                 ))
         }
         if let resultChecks { entries.append((Self.checksIdentifier, resultChecks.attributes)) }
+        if hadOtherMakes { entries.append((Self.makesIdentifier, [])) }
         for name in faultyEndpoints {
             entries.append(
                 (Self.faultIdentifier, [ObjectAttribute(CKA.stateRule, Array(name.rawValue.utf8))]))
@@ -107,6 +109,8 @@ extension KeyPolicy {
         } else if identifier == Self.defaultsIdentifier {
             let name: String = String(decoding: rules.value(CKA.LABEL) ?? [], as: UTF8.self)
             templateDefaults[name] = TemplateDefaults(bytes: rules.value(CKA.stateRule) ?? [])
+        } else if identifier == Self.makesIdentifier {
+            hadOtherMakes = true
         } else if identifier == Self.packagesIdentifier {
             packagesValidSince = rules.number(CKA.stateRule) ?? .max
         } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {

@@ -50,6 +50,8 @@ package struct KeyPolicy: Hashable, Sendable {
     package var declaredMechanisms: [VendorMechanism] = []
     /// What each endpoint adds to the templates of session keys. Empty if all HSMs are of one make.
     package var templateDefaults: [String: TemplateDefaults] = [:]
+    /// `templateDefaults` has had entries since the node started, perhaps too briefly for a token host to see them.
+    package var hadOtherMakes: Bool = false
 
     package init() {}
 

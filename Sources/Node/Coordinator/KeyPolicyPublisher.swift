@@ -34,6 +34,7 @@ final class KeyPolicyPublisher: Sendable {
     private let content = Mutex(Content())
     /// Whether the policy has an access section, on which the form of every entry depends.
     private let hasAccess = Atomic(false)
+    private let hadOtherMakes: Atomic<Bool> = Atomic(false)
     private let indexOnFile = Atomic<UInt64>(0)
 
     private struct Content {
@@ -78,6 +79,10 @@ final class KeyPolicyPublisher: Sendable {
         policy.access = ApplicationAccess(catalog, configuration).encoded
         policy.packagesValidSince = packagesValidSince
         policy.resultChecks = configuration.resultChecks
+        if !current.isCatchingUp, !policy.templateDefaults.isEmpty {
+            hadOtherMakes.store(true, ordering: .relaxed)
+        }
+        policy.hadOtherMakes = hadOtherMakes.load(ordering: .relaxed)
         guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
             (policy.keys, policy.access) = (previous.keys, previous.access)

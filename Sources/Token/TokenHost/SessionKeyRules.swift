@@ -83,7 +83,9 @@ extension DataService {
     @discardableResult
     func enforcesSessionKeyRules() -> Bool {
         if hasSeenOtherMakes.load(ordering: .relaxed) { return true }
-        guard policy?.current.templateDefaults[endpoint.rawValue] != nil else { return false }
+        guard let policy = policy?.current,
+            policy.hadOtherMakes || policy.templateDefaults[endpoint.rawValue] != nil
+        else { return false }
         hasSeenOtherMakes.store(true, ordering: .relaxed)
         return true
     }

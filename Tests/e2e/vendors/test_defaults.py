@@ -172,10 +172,6 @@ def test_session_keys_keep_their_defaults_when_the_oldest_hsm_is_removed(cluster
         expected = observe_old()
         assert expected["derived"] == ([False, True, True], "KEY_UNEXTRACTABLE", "OK")
         add(cluster, successor)
-        # A token host notices another make up to a second late. The old keys must stay where they are meanwhile.
-        serve_from(cluster, successor, ["hsm-a"])
-        new = create_keys(session, session.key("master"))["created"]
-        wait_for("the key to be protected", lambda: outcome(session.wrap, wrapping, new) == "KEY_UNEXTRACTABLE")
         cluster.json("endpoints", "remove", "hsm-a", "--force", "--yes")
         assert observe_old() == expected
         assert outcome(session.get, old["derived"], "VALUE") == "ATTRIBUTE_SENSITIVE"

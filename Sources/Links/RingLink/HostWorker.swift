@@ -103,6 +103,7 @@ struct HostWorker {
         if let deed = worker.lastDeed { scheduler.page.count(deed, nanoseconds: elapsed) }
         if !isDeferred { lane.send(reply, mayBatch: scheduler.isQuick) }
         explicit_bzero(&reply, reply.count)
+        worker.didReply()
         return .released
     }
 

@@ -13,6 +13,8 @@ package protocol RingWorker: AnyObject {
     /// Whether another thread finishes the last request, because that takes longer than this one should wait.
     /// - Parameter makeAnswer: Called once if so; what was put into `reply` then counts for nothing.
     func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool
+    /// Called after the reply has been sent or left to another thread, for work that the client need not wait for.
+    func didReply()
     /// What the last request was, to be counted; nil for what is not.
     var lastDeed: RingDeed? { get }
 }
@@ -20,6 +22,8 @@ package protocol RingWorker: AnyObject {
 extension RingWorker {
     /// The lane is not needed.
     package func willServe(in lane: RingLane) {}
+    /// Nothing is left to do.
+    package func didReply() {}
     /// Nothing is counted.
     package var lastDeed: RingDeed? { nil }
     /// Everything is done at once.

@@ -54,7 +54,7 @@ extension Session {
             if !error.isInvalidHandle, object.record?.mayBeStored == false { object.record?.markPresent() }
             throw error
         }
-        object.record?.owner?.countObjects(-1)
+        if let record = object.record { record.owner?.noteDestroyed(record) }
         registry.temporaries.noteDestroyed(object)
         journal?.forget(object)
     }

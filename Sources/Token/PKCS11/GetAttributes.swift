@@ -2,6 +2,7 @@
 // more for their lengths. An attribute that the object lacks or may not reveal is simply absent from the answer.
 
 internal import CP11Kit
+internal import RingLink
 
 /// An attribute and the most bytes of its value.
 package typealias SizedAttribute = (type: AttributeType, length: Int)
@@ -169,7 +170,11 @@ extension Session {
         let handle = handle
         do {
             try call(.getAttributeValue, module.functions.pointee.C_GetAttributeValue) { entry in
-                body { entry(handle, object.rawValue, $0, $1) }
+                body { attributes, count in
+                    let start: Int64 = RingClock.now()
+                    defer { registry.verifications.times.add(RingClock.now() - start) }
+                    return entry(handle, object.rawValue, attributes, count)
+                }
             }
         } catch  where [.attributeSensitive, .attributeTypeInvalid].contains(error.returnValue) {
             return

@@ -46,18 +46,33 @@ package final class HandleRegistry: Sendable {
     }
 
     private static let firstSweep = 1_024
+    private static let fullMilliseconds: Int64 = 60_000
 
     /// Whether object handles are tracked and verified. Session handles always are.
     let verifiesObjects: Bool
     private let state = UnfairMutex(State())
     let temporaries: StoredTemporaries
     let idleSessions: IdleSessions = IdleSessions()
+    let verifications: VerificationQueue = VerificationQueue()
+    /// Until this time of `ModuleCalls`, the token counts as short of room for objects.
+    private let fullUntil: Atomic<Int64> = Atomic(.min)
     /// By whether an object is a token object; see `Session.respectsRoom`.
     let respectsRoom: Mutex<[Bool: Bool]> = Mutex([:])
     /// Settled by the first such use, until the module is unloaded.
     let visibility: Atomic<Visibility> = Atomic(.unknown)
 
     package var hidesSessionObjects: Bool { visibility.load(ordering: .relaxed) == .hidden }
+
+    /// Whether each request takes a round trip.
+    package var isDistant: Bool { verifications.times.isDistant }
+
+    /// Whether the token has recently had no room for an object.
+    package var isFull: Bool { ModuleCalls.now() < fullUntil.load(ordering: .relaxed) }
+
+    /// See DiscardedObjects.swift.
+    var allowsLingering: Bool { isDistant && !hidesSessionObjects && !isFull }
+
+    func noteFull() { fullUntil.store(ModuleCalls.now() + Self.fullMilliseconds, ordering: .relaxed) }
 
     init(verifiesObjects: Bool, journal: String? = nil) {
         self.verifiesObjects = verifiesObjects
@@ -102,7 +117,7 @@ package final class HandleRegistry: Sendable {
     func add(created handle: CK_OBJECT_HANDLE, identity: Template, shape: ObjectShape, record: ObjectRecord)
         -> ObjectHandle
     {
-        record.owner?.countObjects(1)
+        record.owner?.noteCreated(record)
         state.withLock { state in
             state.enter(handle, Entry(record: record, identity: identity))
             if record.owner == nil { state.noteChange(handle) }

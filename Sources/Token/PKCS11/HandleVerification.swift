@@ -3,6 +3,8 @@
 // still has its object's identity after the call. A check before the call would leave a gap, and some modules look the
 // key up again at each step. Calls that cannot be undone are checked before instead.
 
+import Synchronization
+
 extension Session {
     /// Errors after which the session cannot verify anything, and which say nothing about a key or an input.
     static let inconclusive: Set<ReturnValue> = [
@@ -30,16 +32,16 @@ extension Session {
             guard !Self.inconclusive.contains(error.returnValue) else { throw error }
             let failure = error
             do throws(PKCS11Error) {
-                for object in objects { try verify(object, mayBeDestroyed: mayBeDestroyed) }
+                try verify(objects, mayBeDestroyed: mayBeDestroyed)
             } catch {
                 throw failure.isInvalidHandle ? failure : error
             }
             throw failure
         }
         do {
-            for object in objects where !object.defersVerification {
-                try verify(object, mayBeDestroyed: mayBeDestroyed)
-            }
+            let defers: Bool = objects.contains(where: \.defersVerification)
+            try verify(
+                defers ? objects.filter { !$0.defersVerification } : objects, mayBeDestroyed: mayBeDestroyed)
         } catch {
             discard(&value)
             throw error
@@ -48,13 +50,25 @@ extension Session {
     }
 
     /// Verifies the calls that have been made with `deferringVerification`.
-    package func verifyDeferred(_ object: ObjectHandle) throws(PKCS11Error) { try verify(object) }
+    package func verifyDeferred(_ object: ObjectHandle) throws(PKCS11Error) { try verify([object]) }
+
+    /// Throws if the object has been derived from another key than the intended one, or if that is not known. Every
+    /// result of the object waits for this.
+    package func awaitBase(of object: ObjectHandle) throws(PKCS11Error) {
+        guard let record = object.record, let read = record.baseVerification.withLock({ $0 }) else { return }
+        guard !registry.verifications.hasPassed(read) else {
+            return record.baseVerification.withLock { $0 = nil }
+        }
+        try? destroy(object)
+        record.markAbsent()
+        throw Self.stale
+    }
 
     /// Call before changing or destroying an object.
     func verifyBeforeChange(_ object: ObjectHandle) throws(PKCS11Error) {
         try requireValid(object)
         guard let record = object.record, !state.hasJustVerified(record) else { return }
-        try verify(object)
+        try readIdentity(of: object)
     }
 
     /// Reads attributes together with the object's identity, which costs no further call.
@@ -71,11 +85,12 @@ extension Session {
                 object, identity + wanted.filter { one in !identity.contains { $0.type == one.type } },
                 needsAll: needsAll)
         } catch {
-            try verify(object)
+            try verify([object])
             throw error
         }
         do {
             try compare(values, with: object)
+            try awaitBase(of: object)
         } catch {
             values.wipe()
             throw error
@@ -90,7 +105,25 @@ extension Session {
         guard mayBeDestroyed ? !record.mayBeReassigned : record.isPresent else { throw Self.stale }
     }
 
-    private func verify(_ object: ObjectHandle, mayBeDestroyed: Bool = false) throws(PKCS11Error) {
+    private func verify(_ objects: [ObjectHandle], mayBeDestroyed: Bool = false) throws(PKCS11Error) {
+        let queue: VerificationQueue = registry.verifications
+        if registry.isDistant, !mayBeDestroyed, objects.allSatisfy(registry.isSeenByAllSessions) {
+            let begun: [VerificationQueue.Read?] =
+                objects.dropLast().map { queue.begin($0, on: token) } + [nil]
+            // The caller's own read comes first, so that it overlaps those of the helpers.
+            for (object, read) in zip(objects, begun).sorted(by: { $0.1 == nil && $1.1 != nil }) {
+                try queue.verify(object, begun: read) { () throws(PKCS11Error) in try readIdentity(of: object)
+                }
+                try requireValid(object)
+            }
+        } else {
+            for object in objects { try readIdentity(of: object, mayBeDestroyed: mayBeDestroyed) }
+        }
+        for object in objects { try awaitBase(of: object) }
+    }
+
+    /// The verification itself, in this session.
+    func readIdentity(of object: ObjectHandle, mayBeDestroyed: Bool = false) throws(PKCS11Error) {
         guard let record = object.record else { return }
         let values: Template
         do {
@@ -128,6 +161,12 @@ extension Session {
             registry.visibility.store(.shared, ordering: .relaxed)
         }
         state.noteVerified(record)
+    }
+}
+
+extension HandleRegistry {
+    fileprivate func isSeenByAllSessions(_ object: ObjectHandle) -> Bool {
+        object.record.map { $0.owner == nil || visibility.load(ordering: .relaxed) == .shared } ?? false
     }
 }
 

@@ -4,7 +4,7 @@ internal import RingLink
 // ends empty is kept for the next card. It is kept only briefly, because an HSM limits its sessions and expires idle
 // ones.
 
-/// The open, empty sessions of one token that nobody uses. A new login invalidates them.
+/// The open sessions of one token that nobody uses. They hold only discarded objects. A new login invalidates them.
 final class IdleSessions: Sendable {
     private struct Entry {
         var state: SessionState
@@ -67,6 +67,8 @@ extension Token {
     }
 
     package var hasExpiredSessions: Bool { module.registry(ofSlot: slotID).idleSessions.hasExpired }
+    /// See `HandleRegistry.isFull`.
+    package var isFull: Bool { module.registry(ofSlot: slotID).isFull }
 
     /// Returns whether there were any.
     @discardableResult

@@ -1,4 +1,5 @@
 internal import CP11Kit
+import Synchronization
 
 // Every call that creates objects passes through here. Some HSMs, such as NetHSM, store a key whatever CKA_TOKEN says.
 // Each kind of session object is therefore read back until the token has once created it as requested. An object that
@@ -53,7 +54,14 @@ extension Session {
     }
 
     func create(_ creation: Creation, _ call: CreatingCall) throws(PKCS11Error) -> [ObjectHandle] {
-        guard let journal else { return try createAndConfirm(creation, call) }
+        guard let journal else {
+            do {
+                return try createAndConfirm(creation, call)
+            } catch {
+                if error.returnValue == .deviceMemory { registry.noteFull() }
+                throw error
+            }
+        }
         var creation: Creation = creation
         for index in creation.templates.indices
         where creation.templates[index][.token] == true && journal.substitutes(creation.templates[index]) {
@@ -132,9 +140,13 @@ extension Session {
                 TemporaryAlias($0, like: creation.original)
             }
             alias?.update(from: template)
+            let record: ObjectRecord = ObjectRecord(
+                login: login, owner: isTokenObject ? nil : state, alias: alias)
+            // Some HSMs allow each label and each CKA_ID only once.
+            let isUnnamed: Bool = tag != nil && creation.original == nil && template[.id]?.isEmpty != false
+            record.mayLinger.store(isUnnamed, ordering: .relaxed)
             return registry.add(
-                created: handle, identity: identity, shape: creation.shapes[index],
-                record: ObjectRecord(login: login, owner: isTokenObject ? nil : state, alias: alias))
+                created: handle, identity: identity, shape: creation.shapes[index], record: record)
         }
     }
 

@@ -71,6 +71,10 @@ final class ObjectRecord: Sendable {
     /// Set for a session object that has been renamed.
     let alias: TemporaryAlias?
     let knownBlock: Mutex<KnownBlock?> = Mutex(nil)
+    /// The verification of the key that it was derived from, until that has passed.
+    let baseVerification: Mutex<VerificationQueue.Read?> = Mutex(nil)
+    /// It has no name on the token that a later object could need; see DiscardedObjects.swift.
+    let mayLinger: Atomic<Bool> = Atomic(false)
     private let state = Atomic(State.present)
 
     init(login: LoginPeriod, owner: SessionState?, alias: TemporaryAlias? = nil) {

@@ -22,7 +22,7 @@ package struct Session: ~Copyable, Sendable {
     /// Set during trials.
     package var journal: ObjectJournal?
     /// Another `Session` owns it; see SessionSharing.swift.
-    private var isBorrowed: Bool = false
+    private(set) var isBorrowed: Bool = false
     /// The multi-part operations in progress, if sessions are borrowed on this token.
     var claimed: Set<MultiPartFunction> = []
     /// Set if it goes to `IdleSessions` in the end.
@@ -42,6 +42,8 @@ package struct Session: ~Copyable, Sendable {
         self.registry = registry
         self.state = state
     }
+
+    package var token: Token { Token(module: module, slotID: slotID) }
 
     /// The module's handle. Use it only inside `call` and `output`.
     var handle: CK_SESSION_HANDLE { state.handle }
@@ -66,6 +68,7 @@ package struct Session: ~Copyable, Sendable {
             return
         }
         state.wasClosed.store(true, ordering: .relaxed)
+        state.takeDiscarded()
         defer { registry.remove(state) }
         for object in registry.temporaries.objects(of: state) { try? destroy(object) }
         let handle = handle
@@ -142,7 +145,8 @@ extension Token {
                     $0(slotID, flags, nil, nil, &handle)
                 }
             } catch {
-                // Idle sessions may be what exceeds the HSM's limit.
+                // Idle sessions and those of the helpers may be what exceeds the HSM's limit.
+                registry.verifications.pause()
                 guard closeIdleSessions(onlyExpired: false) else { throw error }
                 continue
             }

@@ -19,8 +19,8 @@ final class SessionState: Sendable {
     let handle: CK_SESSION_HANDLE
     let wasClosed = Atomic(false)
     private let open = Atomic(true)
-    /// The session objects that it has created and that have not been destroyed.
-    private let objects: Atomic<Int> = Atomic(0)
+    /// The records of the session objects that it has created: those in use, and those that await their destruction.
+    private let objects: Mutex<(used: Set<ObjectIdentifier>, discarded: [ObjectHandle])> = Mutex(([], []))
     /// A call has failed, and may have left an object or an operation behind.
     private let hasFailed: Atomic<Bool> = Atomic(false)
     /// Locked during each call, so that the handle cannot change its holder meanwhile.
@@ -34,13 +34,33 @@ final class SessionState: Sendable {
 
     var isOpen: Bool { open.load(ordering: .sequentiallyConsistent) }
 
-    /// Whether it is certain to be as good as a new session.
+    /// Whether it is certain to be as good as a new session, apart from discarded objects.
     var isReusable: Bool {
-        isOpen && objects.load(ordering: .sequentiallyConsistent) == 0
-            && !hasFailed.load(ordering: .sequentiallyConsistent)
+        isOpen && objects.withLock { $0.used.isEmpty } && !hasFailed.load(ordering: .sequentiallyConsistent)
     }
 
-    func countObjects(_ change: Int) { objects.add(change, ordering: .sequentiallyConsistent) }
+    func noteCreated(_ record: ObjectRecord) {
+        objects.withLock { _ = $0.used.insert(ObjectIdentifier(record)) }
+    }
+    func noteDestroyed(_ record: ObjectRecord) {
+        objects.withLock { _ = $0.used.remove(ObjectIdentifier(record)) }
+    }
+
+    var hasDiscarded: Bool { objects.withLock { !$0.discarded.isEmpty } }
+
+    /// Returns the number of discarded objects, and whether the session has no others.
+    func discard(_ object: ObjectHandle) -> (count: Int, isAlone: Bool) {
+        objects.withLock { objects in
+            if let record = object.record, objects.used.remove(ObjectIdentifier(record)) != nil {
+                objects.discarded.append(object)
+            }
+            return (objects.discarded.count, objects.used.isEmpty)
+        }
+    }
+
+    /// Call also when the session ends, because the objects refer to it.
+    @discardableResult
+    func takeDiscarded() -> [ObjectHandle] { objects.withLock { exchange(&$0.discarded, with: []) } }
 
     /// Makes a call, unless the session has ended.
     func perform<Value>(_ function: Function, _ call: () throws(PKCS11Error) -> Value) throws(PKCS11Error)
@@ -68,7 +88,8 @@ final class SessionState: Sendable {
 
     /// Ends the session without a call, after any call in progress. True if it was open.
     func invalidate() -> Bool {
-        latest.withLock { latest in
+        takeDiscarded()
+        return latest.withLock { latest in
             latest = nil
             return open.exchange(false, ordering: .sequentiallyConsistent)
         }

@@ -2,6 +2,7 @@
 // may only become true and CKA_EXTRACTABLE only false.
 
 internal import CP11Kit
+import Synchronization
 
 extension Session {
     /// Sets the attributes in `template` on `object`; all or none of them.
@@ -11,6 +12,7 @@ extension Session {
         let handle = handle
         try verifyBeforeChange(object)
         defer { registry.noteChange(of: object) }
+        if template[.id] != nil { object.record?.mayLinger.store(false, ordering: .relaxed) }
         let alias: TemporaryAlias? = object.record?.alias
         let changes: Template = alias?.translating(template) ?? template
         if alias?.name != nil, changes.types.isEmpty {

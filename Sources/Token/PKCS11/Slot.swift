@@ -32,11 +32,14 @@ package struct SlotInfo: Hashable, Sendable {
     package var manufacturer: String
     /// True when a token is there.
     package var isTokenPresent: Bool
+    package var hardwareMajor: Int
+    package var hardwareMinor: Int
 
     init(_ info: CK_SLOT_INFO) {
         slotDescription = paddedText(of: info.slotDescription)
         manufacturer = paddedText(of: info.manufacturerID)
         isTokenPresent = info.flags & CKF_TOKEN_PRESENT != 0
+        (hardwareMajor, hardwareMinor) = (Int(info.hardwareVersion.major), Int(info.hardwareVersion.minor))
     }
 }
 

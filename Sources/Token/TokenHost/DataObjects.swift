@@ -51,7 +51,9 @@ extension DataWorker {
     func owner(_ session: UInt64, _ client: DataClient) throws -> Monitor<DataSession> {
         let token = try service.custodian.dataToken()
         return try client.owner(session) { () throws(PKCS11Error) in
-            DataSession(try token.openPooledSession())
+            let opened: DataSession = DataSession(try token.openPooledSession())
+            if opened.session.hasDiscarded { scheduleCleanup(of: opened, session, client) }
+            return opened
         }
     }
 
@@ -156,6 +158,20 @@ extension DataWorker {
         try? run(owner(of: owned, client)) { try $0.session.destroyObject(owned.handle) }
     }
 
+    /// Destroys an object now, or soon together with others.
+    func discard(_ owned: DataClient.Owned, _ client: DataClient) throws {
+        try run(owner(of: owned, client)) { owner in
+            if try owner.session.discard(owned.handle) { scheduleCleanup(of: owner, owned.session, client) }
+        }
+    }
+
+    private func scheduleCleanup(of owner: DataSession, _ session: UInt64, _ client: DataClient) {
+        guard !service.sessionCleanup.admit(.init(client: ObjectIdentifier(client), session: session)) else {
+            return
+        }
+        owner.session.destroyDiscarded()
+    }
+
     /// C_CreateObject, in the form that the HSM accepts.
     func create(_ template: Template, _ attributes: [ObjectAttribute], in owner: DataSession) throws
         -> CreatedObjects
@@ -189,7 +205,7 @@ extension DataWorker {
             let origin: TemplateDefaults.Origin = try origin(ofKeyDerivedFrom: base, reference)
             return { owner in
                 try self.withDefaults(origin, [template], by: mechanism) {
-                    [try owner.session.deriveKey(from: base, using: mechanism, template: $0[0])]
+                    [try owner.session.deriveRepeatableKey(from: base, using: mechanism, template: $0[0])]
                 }
             }
         case .unwrap(let unwrappingKey, let wire, let wrapped, let wireTemplate):

@@ -119,6 +119,7 @@ final class DataPath: Sendable {
         guard let service = service.look({ $0 }) else { return }
         service.invalidatePackagingIfWithdrawn()
         service.sealingKey.expire()
+        service.cleanUpSessions()
         service.enforcesSessionKeyRules()
     }
 
@@ -163,7 +164,11 @@ final class DataService: RingService {
     let proofs: ReplicaProofs
     /// Saves searches. An entry counts only while `HandleRegistry` holds it valid, and is verified at each use.
     let handles: UnfairMutex<[ObjectReference: ObjectHandle]> = UnfairMutex([:])
+    /// The public keys for verifying signatures, by the private key's CKA_ID; nil if the last attempt to read one has
+    /// failed. An entry ends when the policy has another public value for the key, and when a signature is invalid.
+    let verificationKeys: UnfairMutex<[[UInt8]: VerificationKey?]> = UnfairMutex([:])
     let sealingKey: SealingKeyCache = SealingKeyCache()
+    let sessionCleanup: SessionCleanup = SessionCleanup()
     /// Counts the signatures that only the HSM can verify, for their sample.
     let signatures = Atomic<UInt64>(0)
     /// Until this time of `RingClock`, device errors are not blamed on the input.
@@ -194,6 +199,10 @@ final class DataService: RingService {
         self.desk = desk
         self.custodian = custodian
         self.incarnation = incarnation
+    }
+
+    func cleanUpSessions() {
+        if let token = try? custodian.dataToken() { sessionCleanup.start(on: token, of: clients) }
     }
 
     /// The socket's mode admits the group as well. Its members have to log in, so there must be somebody to log in as.

@@ -20,11 +20,8 @@ final class DataWorker: RingWorker {
     private var own: DataSession?
     /// Replaces `own` for one request.
     var borrowed: DataSession?
-    /// The public keys for verifying signatures, by the private key's CKA_ID. An entry ends when the policy has another
-    /// public value for the key, and when a signature is invalid.
-    var verificationKeys: [[UInt8]: VerificationKey] = [:]
-    /// The keys whose public half could not be read at the last attempt.
-    var keysWithoutPublicHalf: Set<[UInt8]> = []
+    /// Keys in `own` that are destroyed after the reply.
+    private var temporaries: [ObjectHandle] = []
     private let crashSlot = CrashReporter.Slot()
     private var lane: RingLane?
     /// A thread that replaces a stuck one also finds old requests, but must not report that the HSM makes progress.
@@ -60,6 +57,10 @@ final class DataWorker: RingWorker {
     private var withheld: WithheldReply?
 
     func willServe(in lane: RingLane) { self.lane = lane }
+
+    func didReply() {
+        for object in exchange(&temporaries, with: []) { try? own?.session.destroyObject(object) }
+    }
 
     func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool {
         if let withheld = withheld.take() {
@@ -210,6 +211,7 @@ final class DataWorker: RingWorker {
             } catch let error as PKCS11Error {
                 let value = error.returnValue == .answerOutOfBounds ? .deviceError : error.returnValue
                 let last = reply(value, .module)
+                if value == .deviceMemory { service.cleanUpSessions() }
                 state.wasLoggedIn = false
                 let blamed = input(of: request.operation, behind: error.function, value)
                 if blamed == nil, request.check != nil, !hasTimeForTest { inputTest = .inconclusive }
@@ -276,6 +278,7 @@ final class DataWorker: RingWorker {
 
     func drop() {
         own = nil
+        temporaries = []
         performer = nil
     }
 
@@ -455,6 +458,7 @@ final class DataWorker: RingWorker {
             }
             return .attributes(results)
         case .closeSession:
+            service.sessionCleanup.forget(.init(client: ObjectIdentifier(client), session: request.session))
             client.close(request.session, by: request.number)
             return .none
         case .cancel(let number):
@@ -501,7 +505,11 @@ final class DataWorker: RingWorker {
             let make = try maker(.derive(base: base, wire, template: template), client)
             let own = try ownSession()
             let made = try make(own)
-            defer { for object in made.handles { try? own.session.destroyObject(object) } }
+            let repliesFirst: Bool = borrowed == nil && own.session.registry.isDistant
+            if repliesFirst { temporaries += made.handles }
+            defer {
+                for object in made.handles where !repliesFirst { try? own.session.destroyObject(object) }
+            }
             var results: [OperationReply.AttributeResult] = try attributes(made.handles[0], [CKA.VALUE])
             if service.enforcesSessionKeyRules() {
                 let completed: [ObjectAttribute] = template.flattened + made.defaults(at: 0)
@@ -510,7 +518,7 @@ final class DataWorker: RingWorker {
             return .attributes(results)
         case .destroyObject(let reference):
             let (number, owned) = try ownObject(reference, client)
-            try run(owner(of: owned, client)) { try $0.session.destroyObject(owned.handle) }
+            try discard(owned, client)
             client.forget(number)
             return .none
         case .setAttributes(let reference, let template):

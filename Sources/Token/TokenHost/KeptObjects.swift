@@ -29,6 +29,8 @@ extension DataWorker {
         guard !owned.isWeak || key.masterAlgorithm == nil else {
             throw DataRefusal(.actionProhibited, "the value is too weak for a master key")
         }
+        // The node gets the handle without its record.
+        try ownSession().session.awaitBase(of: owned.handle)
         var key = key
         let isCopyOfTokenKey = owned.rulesOfOriginal != nil
         if let required = owned.requiredAttributes { try Self.impose(required, on: &key.template) }

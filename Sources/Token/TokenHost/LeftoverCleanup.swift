@@ -1,8 +1,8 @@
 import PKCS11
 import TokenOperations
 
-// Removes idle sessions, the keys of interrupted trials, and the session objects that a token has stored and whose
-// session or process has ended. That can take many calls, so it has its own thread and never delays a health check.
+// Removes the keys of interrupted trials, and the session objects that a token has stored and whose session or process
+// has ended. That takes several calls for each object, so it has its own thread and never delays a health check.
 
 /// Runs one cleanup at a time.
 final class LeftoverCleanup: Sendable {
@@ -10,9 +10,8 @@ final class LeftoverCleanup: Sendable {
 
     /// Makes no call to a token without leftovers. After an error, the next cleanup continues.
     func start(on token: Token) {
-        guard token.hasExpiredSessions || token.hasLeftovers || TrialObjects.mayBeAbandoned else { return }
+        guard token.hasLeftovers || TrialObjects.mayBeAbandoned else { return }
         task.start {
-            token.closeIdleSessions(onlyExpired: true)
             if token.hasLeftovers, var session = try? token.openSession(readWrite: true) {
                 try? session.destroyLeftovers()
             }

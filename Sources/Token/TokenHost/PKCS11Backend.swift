@@ -95,6 +95,7 @@ package final class PKCS11Backend: EndpointBackend {
             defer { state = State() }
             return state
         }
+        released.token?.stopVerifying()
         // The last reference to go finalizes the module; here, outside of the lock.
         withExtendedLifetime(released) {}
     }

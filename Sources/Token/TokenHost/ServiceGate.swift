@@ -53,6 +53,7 @@ final class GatedWorker: RingWorker {
     var lastDeed: RingDeed? { hasRejected ? nil : worker.lastDeed }
 
     func willServe(in lane: RingLane) { worker.willServe(in: lane) }
+    func didReply() { worker.didReply() }
     func finishLater(_ makeAnswer: (RingAnswer.Share) -> RingAnswer) -> Bool {
         worker.finishLater(makeAnswer)
     }

@@ -1,6 +1,7 @@
 import ClusterModel
 import OperationWire
 import PKCS11
+import RingLink
 import SoftwareVault
 import TokenOperations
 
@@ -16,7 +17,7 @@ struct VerificationKey {
     fileprivate let parts: [ObjectAttribute]
     /// The key policy's `publicValueRule` that it has been checked against.
     fileprivate let rule: [UInt8]?
-    /// Nil if OpenSSL lacks the algorithm.
+    /// Nil if OpenSSL lacks the algorithm. OpenSSL lets several threads verify with one key.
     fileprivate let software: PublicKey?
 
     fileprivate func verification(_ mechanism: Mechanism) -> SignatureVerification? {
@@ -74,7 +75,7 @@ struct StreamVerifier {
 }
 
 extension DataWorker {
-    private static let keptKeys: Int = 1_024
+    private static let keptKeys: Int = 4_096
 
     /// Signs, and withholds a signature that is found invalid.
     func verifiedSignature(
@@ -94,7 +95,7 @@ extension DataWorker {
         } else if try verdict(on: signature, of: input, publicKey, mechanism) != false {
             return signature
         }
-        verificationKeys[identifier] = nil
+        forgetPublicKey(of: identifier)
         let second: [UInt8] = try sign(key)
         guard try verdict(on: second, of: input, publicKey, mechanism) == true else {
             throw suspicion(identifier, client)
@@ -128,7 +129,7 @@ extension DataWorker {
                 }
             }
         guard isValid == false else { return }
-        verificationKeys[verifier.key.identifier] = nil
+        forgetPublicKey(of: verifier.key.identifier)
         throw suspicion(verifier.key.identifier, client)
     }
 
@@ -140,23 +141,26 @@ extension DataWorker {
         else { return nil }
         let rule: [UInt8]? = policy.keys[identifier]?.value(CKA.publicValueRule)
         var isSampled: Bool { settings.samples(call: service.signatures.add(1, ordering: .relaxed).newValue) }
-        if let known = verificationKeys[identifier], known.rule == rule {
+        let known: VerificationKey?? = service.verificationKeys.withLock { $0[identifier] }
+        if case let known?? = known, known.rule == rule {
             let verification: SignatureVerification? = known.verification(mechanism)
             return verification != nil || isSampled ? (known, verification) : nil
         }
         // Only the sample tries again to read a public key that the HSM has not revealed.
-        guard !keysWithoutPublicHalf.contains(identifier) || isSampled else { return nil }
-        if verificationKeys.count + keysWithoutPublicHalf.count >= Self.keptKeys {
-            (verificationKeys, keysWithoutPublicHalf) = ([:], [])
+        let wasHidden: Bool = if case .some(nil) = known { true } else { false }
+        guard !wasHidden || isSampled else { return nil }
+        let found: VerificationKey? = try checkedPublicKey(of: key, identifier, rule: rule, client)
+        service.verificationKeys.withLock { keys in
+            if keys.count >= Self.keptKeys { keys = [:] }
+            keys[identifier] = .some(found)
         }
-        guard let found = try checkedPublicKey(of: key, identifier, rule: rule, client) else {
-            keysWithoutPublicHalf.insert(identifier)
-            return nil
-        }
-        let wasSampled: Bool = keysWithoutPublicHalf.remove(identifier) != nil
-        verificationKeys[identifier] = found
+        guard let found else { return nil }
         let verification: SignatureVerification? = found.verification(mechanism)
-        return verification != nil || wasSampled || isSampled ? (found, verification) : nil
+        return verification != nil || wasHidden || isSampled ? (found, verification) : nil
+    }
+
+    private func forgetPublicKey(of identifier: [UInt8]) {
+        service.verificationKeys.withLock { _ = $0.removeValue(forKey: identifier) }
     }
 
     private func checkedPublicKey(

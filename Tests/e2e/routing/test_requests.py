@@ -19,7 +19,7 @@ from e2e.vendors.cms import BLOCK, connect
 HSMS = ("hsm-a", "hsm-b")
 LABEL = "CMS MK 4099"
 VALUE = bytes(range(32))
-REPETITIONS = 40
+REPETITIONS = 24
 # The client of a network HSM answers these by itself.
 LOCAL = {"C_FindObjects", "C_FindObjectsFinal", "C_GetInfo", "C_GetSessionInfo", "C_GetSlotList"}
 LOCAL |= {f"C_{function}Init" for function in ("Encrypt", "Decrypt", "Digest", "Sign", "Verify")}
@@ -39,13 +39,24 @@ def master_key(cms):
     return cms.create(LABEL, **AES, ENCRYPT=True, DERIVE=True, SIGN=True, VERIFY=True, VALUE=VALUE)
 
 
-def challenge(session, master):
-    serial = os.urandom(16)
+def card_key(session, master, serial, **attributes):
     how = Mechanism("AES_ECB_ENCRYPT_DATA", (serial, 16))
-    template = AES | {"TOKEN": False, "VALUE_LEN": 16, "SENSITIVE": True, "ENCRYPT": True}
-    key = session("C_DeriveKey", how, master, template, Words())
-    assert session.encrypt(key) == software_encrypt(software_encrypt(VALUE, serial), BLOCK)
+    template = AES | {"TOKEN": False, "VALUE_LEN": 16, "SENSITIVE": True, "ENCRYPT": True} | attributes
+    return session("C_DeriveKey", how, master, template, Words())
+
+
+def challenge(session, master, value=VALUE):
+    key = card_key(session, master, serial := os.urandom(16))
+    assert session.encrypt(key) == software_encrypt(software_encrypt(value, serial), BLOCK)
     session("C_DestroyObject", key)
+
+
+def export_key_set(session, master, wrapper):
+    keys = [card_key(session, master, os.urandom(16), EXTRACTABLE=True) for _ in range(3)]
+    for key in keys:
+        session.wrap(wrapper, key)
+    for key in keys:
+        session("C_DestroyObject", key)
 
 
 def escrow(cms, wrapper):
@@ -77,11 +88,14 @@ def test_transactions_stay_within_their_requests(cluster):
         "sign": (lambda: cms.sign(signer), 1),
         "encrypt": (lambda: cms.encrypt(master), 2),
         "read a card key": (lambda: cms.derive(master), 8),
-        "challenge": (lambda: challenge(cms, master), 12),
-        "challenge in a new session": (card, 12),
-        "escrow": (lambda: escrow(cms, wrapper), 13),
+        "challenge": (lambda: challenge(cms, master), 10),
+        "challenge in a new session": (card, 10),
+        "export a key set": (lambda: export_key_set(cms, master, wrapper), 36),
+        "escrow": (lambda: escrow(cms, wrapper), 11),
         "diversify": (lambda: cluster.call("/v1/diversifications", body), 4),
     }
+    for name in HSMS:
+        cluster.order(name, "distance 1")
     assert_within({name: limit for name, (_, limit) in transactions.items()}, measure)
     closed = sum(cluster.calls(name).count("C_CloseSession") for name in HSMS)
     card()

@@ -357,8 +357,8 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
     pthread_rwlock_unlock(&lock);
     lingers = action == LINGER;
     if (distance > 0) sleep_until(now() + distance);
-    if (is_operation && (latency > 0 || service > 0)) {
-        *result = serve(latency, service, count, queue);
+    if (is_operation ? latency > 0 || service > 0 : service > 0 && strcmp(function, "C_GetAttributeValue") == 0) {
+        *result = serve(is_operation ? latency : 0, service, count, queue);
         if (*result != CKR_OK) return 1;
     }
     switch (action) {

@@ -1,8 +1,9 @@
-// An HSM that takes no time for the ECDSA signature of hsmcluster-bench, so that only the path to it is measured.
-// Other input goes to the real module, because the cluster tests each replica of a key with a real signature.
+// An HSM that takes no time for the HMAC of hsmcluster-bench, so that only the path to it is measured.
+// A constant could not pass for a key pair's signature, which the cluster verifies. Other input goes to the real
+// module, because the cluster tests each replica of a key with a real MAC.
 // All state is per thread, so that the model adds no lock. An operation must end on the thread that began it.
 
-enum { INSTANT_BYTE = 0xA5, INSTANT_DIGEST = 32, INSTANT_SIGNATURE = 64, CACHED_TYPES = 16, CACHED_BYTES = 256 };
+enum { INSTANT_BYTE = 0x5A, INSTANT_INPUT = 16, INSTANT_SIGNATURE = 32, CACHED_TYPES = 16, CACHED_BYTES = 256 };
 
 typedef struct {
     CK_ATTRIBUTE_TYPE type;
@@ -35,7 +36,7 @@ static postponed_t *find_postponed(S) {
 }
 
 static CK_RV postpone_init(CK_C_SignInit init, S, MECHANISM, KEY) {
-    if (mechanism == NULL || mechanism->mechanism != CKM_ECDSA) return init(session, mechanism, key);
+    if (mechanism == NULL || mechanism->mechanism != CKM_SHA256_HMAC) return init(session, mechanism, key);
     postponed_t *postponed = find_postponed(CK_INVALID_HANDLE);
     if (postponed == NULL) return CKR_DEVICE_MEMORY;
     postponed->session = session;
@@ -47,7 +48,7 @@ static CK_RV resume_init(CK_C_SignInit init, S) {
     postponed_t *postponed = find_postponed(session);
     if (postponed == NULL) return CKR_OK;
     postponed->session = CK_INVALID_HANDLE;
-    CK_MECHANISM mechanism = {CKM_ECDSA, NULL, 0};
+    CK_MECHANISM mechanism = {CKM_SHA256_HMAC, NULL, 0};
     return init(session, &mechanism, postponed->key);
 }
 
@@ -57,7 +58,7 @@ static CK_RV instant_C_SignInit(S, MECHANISM, KEY) {
 
 static CK_RV instant_C_Sign(S, IN(data), OUT(output)) {
     postponed_t *postponed = find_postponed(session);
-    if (postponed == NULL || !is_instant_value(data, data_length, INSTANT_DIGEST)) {
+    if (postponed == NULL || !is_instant_value(data, data_length, INSTANT_INPUT)) {
         CK_RV result = resume_init(computing.C_SignInit, session);
         return result != CKR_OK ? result : computing.C_Sign(session, data, data_length, output, output_length);
     }
@@ -70,22 +71,6 @@ static CK_RV instant_C_Sign(S, IN(data), OUT(output)) {
     if (signer.key != postponed->key) signer.count = 0;
     signer.key = postponed->key;
     return CKR_OK;
-}
-
-static CK_RV instant_C_VerifyInit(S, MECHANISM, KEY) {
-    return postpone_init(computing.C_VerifyInit, session, mechanism, key);
-}
-
-// A token host verifies a sample of its signatures, and would otherwise fail over.
-static CK_RV instant_C_Verify(S, IN(data), IN(signature)) {
-    postponed_t *postponed = find_postponed(session);
-    if (postponed != NULL && is_instant_value(data, data_length, INSTANT_DIGEST)
-        && is_instant_value(signature, signature_length, INSTANT_SIGNATURE)) {
-        postponed->session = CK_INVALID_HANDLE;
-        return CKR_OK;
-    }
-    CK_RV result = resume_init(computing.C_VerifyInit, session);
-    return result != CKR_OK ? result : computing.C_Verify(session, data, data_length, signature, signature_length);
 }
 
 // Returns NULL if the attribute cannot be read or cached.
@@ -120,7 +105,5 @@ static void sign_instantly(CK_FUNCTION_LIST *list) {
     computing = *list;
     list->C_SignInit = instant_C_SignInit;
     list->C_Sign = instant_C_Sign;
-    list->C_VerifyInit = instant_C_VerifyInit;
-    list->C_Verify = instant_C_Verify;
     list->C_GetAttributeValue = instant_C_GetAttributeValue;
 }

@@ -65,6 +65,15 @@ def test_compare_finds_the_partition_and_charts_both_sides(cluster):
     assert LABEL not in page
 
 
+def test_compare_runs_a_card_transaction_and_names_the_size_of_the_cluster(cluster):
+    result = json.loads(cluster.run(*compare(cluster, "card", "--threads", 2, "--output", "json")).stdout)
+    assert (result["cluster"]["nodes"], result["cluster"]["hsms"]) == (1, len(cluster.json("endpoints", "list")))
+    assert "nodes" not in result["hsm"]
+    assert result["rows"][-1]["operation"] == "card"
+    assert all(result["rows"][-1][side][0]["operations"] for side in ("direct", "cluster"))
+    assert "cluster HSMs in service" in cluster.read("hsmcluster-benchmark.html")
+
+
 def test_compare_names_the_transport_that_was_used(cluster):
     both = cluster.client("both", local=True)
     text = cluster.run(*compare(cluster, "--threads", 1, pin=cluster.pin_file()), **both).stdout

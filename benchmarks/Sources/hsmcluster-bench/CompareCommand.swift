@@ -31,7 +31,7 @@ struct CompareCommand: AsyncParsableCommand {
     @Option(help: "A file with 'user:password' of an application user who may generate keys.")
     var clusterPinFile: String?
     @Option(parsing: .upToNextOption, help: "The operations to measure, separated by spaces.")
-    var operations: [KeyOperation] = [.rsa2048, .p256, .cmac, .derive]
+    var operations: [KeyOperation] = [.rsa2048, .p256, .cmac, .derive, .card]
     @Option(parsing: .upToNextOption, help: "The thread counts to measure, 1 to 1024, separated by spaces.")
     var threads: [Int] = [1, 2, 4, 8, 16, 32, 64]
     @Option(help: "The number of rounds, 1 to 100.")

@@ -30,6 +30,8 @@ extension Comparison {
                     "cluster token",
                     "\(cluster.label), slot \(cluster.slot), provider \(cluster.moduleVersion)",
                 ],
+                ["cluster nodes", cluster.nodes.map { "\($0)" } ?? "unknown"],
+                ["cluster HSMs in service", cluster.hsms.map { "\($0)" } ?? "unknown"],
                 ["transport", Transport.text(transports)],
             ])
     }

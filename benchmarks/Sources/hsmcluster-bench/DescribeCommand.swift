@@ -13,6 +13,9 @@ struct TokenDescription: Codable {
     var slot: UInt
     var module: String
     var moduleVersion: String
+    /// The numbers of nodes and of HSMs in service. Nil for an HSM, and with a provider that does not report them.
+    var nodes: Int?
+    var hsms: Int?
 }
 
 struct DescribeCommand: ParsableCommand {
@@ -28,11 +31,18 @@ struct DescribeCommand: ParsableCommand {
         let token = try options.openToken()
         _ = try options.logIn(token)
         let info = try token.info()
-        let description = TokenDescription(
+        var description = TokenDescription(
             label: info.label, manufacturer: info.manufacturer, model: info.model,
             serialNumber: info.serialNumber,
             firmwareVersion: info.firmwareVersion, slot: token.slotID, module: options.module,
             moduleVersion: try token.module.info().libraryVersion)
+        if info.manufacturer == "HSMCluster",
+            let slot = try token.module.slots(withToken: true).first(where: { $0.id == token.slotID })?
+                .info(),
+            slot.hardwareMajor > 0
+        {
+            (description.nodes, description.hsms) = (slot.hardwareMajor, slot.hardwareMinor)
+        }
         try JSONEncoder().encode(description).write(to: URL(filePath: json))
     }
 }

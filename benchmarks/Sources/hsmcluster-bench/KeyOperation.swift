@@ -15,7 +15,10 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
     case hmac = "hmac-sha256"
     case cmac = "aes-cmac"
     case cbc = "aes-cbc"
+    case ecb = "aes-ecb"
     case derive
+    /// Opens a session, derives a card's key, encrypts a challenge with it, destroys it and closes the session.
+    case card
     case generateAES = "generate-aes"
     case generateEC = "generate-p256"
     case random
@@ -37,7 +40,7 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
         case .p384: .curve(parameters: Self.curveP384, isEdwards: false)
         case .ed25519: .curve(parameters: Self.curveEd25519, isEdwards: true)
         case .hmac: .generic
-        case .cmac, .cbc, .derive: .aes
+        case .cmac, .cbc, .ecb, .derive, .card: .aes
         case .generateAES, .generateEC, .random: nil
         }
     }
@@ -70,7 +73,7 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
 
     /// All CKM_ numbers that occur here, in ascending order.
     static let mechanisms: [UInt64] = [
-        0x0001, 0x0251, 0x1040, 0x1041, 0x1055, 0x1057, 0x1080, 0x1082, 0x108A, 0x1104,
+        0x0001, 0x0251, 0x1040, 0x1041, 0x1055, 0x1057, 0x1080, 0x1081, 0x1082, 0x108A, 0x1104,
     ]
 
     /// Whether the same input gives the same output, so that every result can be compared with the first one.
@@ -89,8 +92,8 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
     private static let curveEd25519: [UInt8] = [0x13, 0x0C] + Array("edwards25519".utf8)
 
     /// One block, and DigestInfo (RFC 8017 §9.2) of a digest that is all ones.
+    /// The fault module recognizes the block (InstantSignatures.h).
     static let block = [UInt8](repeating: 0x5A, count: 16)
-    /// The fault module recognizes this value (InstantSignatures.h).
     private static let digest = [UInt8](repeating: 0xA5, count: 32)
     private static let digestInfo: [UInt8] =
         [
@@ -105,6 +108,14 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
         $0[.valueLength] = 16
         $0[.sensitive] = false
         $0[.extractable] = true
+    }
+    private static let challengeKey: Template = Template {
+        $0[.objectClass] = .secretKey
+        $0[.keyType] = .aes
+        $0[.valueLength] = 16
+        $0[.token] = false
+        $0[.sensitive] = true
+        $0[.encrypt] = true
     }
     private static let sessionKey = Template {
         $0[.objectClass] = .secretKey
@@ -151,6 +162,14 @@ enum KeyOperation: String, ExpressibleByArgument, CaseIterable, Codable {
         case .cbc:
             return try session.encrypt(
                 Self.block, with: key, using: .aesCBC(initializationVector: Self.digest.dropLast(16)))
+        case .ecb: return try session.encrypt(Self.block, with: key, using: .aesECB)
+        case .card:
+            var own: Session = try session.token.openSession(readWrite: false)
+            let made: ObjectHandle = try own.deriveKey(
+                from: key, using: .aesECBEncryptData(Self.block), template: Self.challengeKey)
+            let response: [UInt8] = try own.encrypt(Self.block, with: made, using: .aesECB)
+            try own.destroyObject(made)
+            return response
         default:
             let made = try session.deriveKey(
                 from: key, using: .aesECBEncryptData(Self.block), template: Self.cardKey)

@@ -10,7 +10,7 @@ struct ModelledPart {
     /// A small HSM, so that twelve of them fit into what two processors can pass on: 100 operations a second, 2 at
     /// once, 1 ms away.
     private static let capacity = 100.0
-    private static let operation = KeyOperation.cmac
+    private static let operation = KeyOperation.ecb
     private static let model = "latency 1\ncapacity 100 2"
 
     func measure() async throws -> BenchReport.Section {

@@ -16,7 +16,7 @@ struct PathPart {
     /// The rounds for each path and thread count.
     private typealias Results = [Path: [Int: [LatencyRecord]]]
 
-    private static let operation = KeyOperation.p256
+    private static let operation = KeyOperation.hmac
     private static let threads: [Int] = [1, 8, 64]
     private static let instant: [String: String] = ["FAULTY_MODULE_INSTANT": "1"]
 

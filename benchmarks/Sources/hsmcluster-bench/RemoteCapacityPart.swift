@@ -12,19 +12,19 @@ struct RemoteCapacityPart {
             name: "capacity", title: "Network HSMs and remote clients",
             method: """
                 Three modelled HSMs, each with 1 ms latency and \(Self.capacity) operations per second, 4 at a time. Two client \
-                processes with 18 threads each compute AES-CMAC over TLS. Median and range of \(context.rounds) rounds.
+                processes with 18 threads each compute AES-ECB over TLS. Median and range of \(context.rounds) rounds.
                 """)
         var table = BenchReport.Table(columns: ["topology", "operations per second"])
         for topology in ["shared", "attached"] {
             let speeds = try await context.withCluster(
                 basePort: basePort, topology: topology, configure: model
             ) {
-                let provider = try context.remoteProvider($0, for: [.cmac])
+                let provider = try context.remoteProvider($0, for: [.ecb])
                 var speeds: [Double] = []
                 for _ in 0..<context.rounds {
                     speeds.append(
                         try await context.drive(
-                            provider, KeyOperation.cmac.rawValue, threads: 18, processes: 2
+                            provider, KeyOperation.ecb.rawValue, threads: 18, processes: 2
                         )
                         .perSecond)
                 }

@@ -47,14 +47,18 @@ extension Library {
 
     func slotInfo(_ slot: CK_SLOT_ID, _ info: UnsafeMutablePointer<CK_SLOT_INFO>?) throws(Refusal) {
         guard let info else { throw .arguments }
-        let isPresent = try view(ofSlot: slot) != nil
+        let directory: Directory? = try view(ofSlot: slot)?.directory
         var filled = CK_SLOT_INFO()
+        // PKCS#11 has no other place for the size of the cluster, which benchmarks report.
+        filled.hardwareVersion = CK_VERSION(
+            major: UInt8(clamping: directory?.topology?.nodes.count ?? 0),
+            minor: UInt8(clamping: directory?.endpoints.count { $0.service != .out } ?? 0))
         pad(
             slot == ProviderLimits.slot ? "HSMCluster" : "HSMCluster slot \(slot)",
             into: &filled.slotDescription)
         pad("HSMCluster", into: &filled.manufacturerID)
         filled.flags = CK_FLAGS(CKF_REMOVABLE_DEVICE)
-        if isPresent { filled.flags |= CK_FLAGS(CKF_TOKEN_PRESENT) }
+        if directory != nil { filled.flags |= CK_FLAGS(CKF_TOKEN_PRESENT) }
         info.pointee = filled
     }
 

@@ -1,3 +1,5 @@
+// The standard library has no condition variable, and this module uses neither Foundation nor Dispatch.
+
 import Glibc
 
 /// A POSIX mutex with a condition variable.

@@ -80,6 +80,9 @@ package struct OperationReply: Hashable, Sendable {
     package var body: Body
     /// Lets the token host vouch for the result later. Only in a reply to a request with a check role.
     package var receipt: [UInt8] = []
+    /// The components of a generated public key, which an application usually reads next. Only with a `packaged` body,
+    /// and in a reply to a request with `takesPublicKey`.
+    package var publicKey: [ObjectAttribute] = []
 
     package init(number: UInt64, returnValue: UInt64, origin: Origin = .module, body: Body = .none) {
         self.number = number
@@ -210,13 +213,14 @@ package struct OperationReply: Hashable, Sendable {
             guard handles.count <= OperationLimits.handles, packages.count == handles.count,
                 packages.allSatisfy({ $0.count <= OperationLimits.packageBytes })
             else { throw .tooLarge }
-            writer.write(UInt8(7))
+            writer.write(UInt8(publicKey.isEmpty ? 7 : 9))
             writer.write(incarnation)
             writer.write(UInt32(handles.count))
             for (handle, sealed) in zip(handles, packages) {
                 writer.write(handle)
                 writer.write(sealed)
             }
+            if !publicKey.isEmpty { try publicKey.encode(into: &writer) }
         }
         guard receipt.count <= OperationLimits.receiptBytes else { throw .tooLarge }
         if !receipt.isEmpty { writer.write(receipt) }
@@ -235,7 +239,8 @@ package struct OperationReply: Hashable, Sendable {
         let origin = try reader.byte()
         guard let known = Origin(rawValue: origin) else { throw .unknownTag(UInt64(origin)) }
         self.origin = known
-        switch try reader.byte() {
+        let tag: UInt8 = try reader.byte()
+        switch tag {
         case 0: body = .none
         case 1: body = .bytes(try reader.bytes(limit: OperationLimits.dataBytes))
         case 2:
@@ -257,7 +262,7 @@ package struct OperationReply: Hashable, Sendable {
                 keys.append(try DerivedKey(from: &reader))
             }
             body = .derived(keys)
-        case 7:
+        case 7, 9:
             let incarnation = try reader.uint64()
             var (handles, packages): ([UInt64], [[UInt8]]) = ([], [])
             for _ in 0..<(try reader.count(limit: OperationLimits.handles)) {
@@ -265,6 +270,8 @@ package struct OperationReply: Hashable, Sendable {
                 packages.append(try reader.bytes(limit: OperationLimits.packageBytes))
             }
             body = .packaged(handles, incarnation: incarnation, packages: packages)
+            if tag == 9 { publicKey = try [ObjectAttribute](from: &reader) }
+            guard publicKey.isEmpty == (tag == 7) else { throw .wrongFormat }
         case 8:
             let bytes = try reader.bytes(limit: OperationLimits.dataBytes)
             var outputs: [[UInt8]] = []
@@ -272,7 +279,7 @@ package struct OperationReply: Hashable, Sendable {
                 outputs.append(try reader.parameterString())
             }
             body = .bytesWithOutputs(bytes, outputs)
-        case let tag: throw .unknownTag(UInt64(tag))
+        default: throw .unknownTag(UInt64(tag))
         }
         if reader.remaining > 4 {
             receipt = try reader.bytes(limit: OperationLimits.receiptBytes)

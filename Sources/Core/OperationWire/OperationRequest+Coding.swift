@@ -6,9 +6,11 @@ import ClusterModel
 extension OperationRequest {
     /// The first byte of every request and reply.
     package static let version: UInt8 = 1
-    /// The check role is in the highest bits of the output limit, where older token hosts ignore it.
+    /// The check role and `takesPublicKey` are in the highest bits of the output limit, where older token hosts ignore
+    /// them.
     private static let roleShift: UInt32 = 30
-    private static let limitMask: UInt32 = 1 << roleShift - 1
+    private static let publicKeyBit: UInt32 = 1 << 29
+    private static let limitMask: UInt32 = publicKeyBit - 1
 
     /// The request as bytes, in one buffer that is set aside at once: the caller wipes it after use.
     /// - Throws: `WireError.tooLarge` when something is beyond its bound.
@@ -18,7 +20,9 @@ extension OperationRequest {
         writer.write(number)
         writer.write(session)
         writer.write(deadlineMilliseconds)
-        writer.write(min(outputLimit, Self.limitMask) | (check?.rawValue ?? 0) << Self.roleShift)
+        let flags: UInt32 =
+            (check?.rawValue ?? 0) << Self.roleShift | (takesPublicKey ? Self.publicKeyBit : 0)
+        writer.write(min(outputLimit, Self.limitMask) | flags)
         try operation.encode(into: &writer)
         guard writer.bytes.count <= OperationLimits.messageBytes else { throw .tooLarge }
         return writer.bytes
@@ -36,7 +40,8 @@ extension OperationRequest {
         let limitAndRole = try reader.uint32()
         outputLimit = limitAndRole & Self.limitMask
         check = CheckRole(rawValue: limitAndRole >> Self.roleShift)
-        guard check != nil || limitAndRole == outputLimit else { throw .tooLarge }
+        takesPublicKey = limitAndRole & Self.publicKeyBit != 0
+        guard check != nil || limitAndRole >> Self.roleShift == 0 else { throw .tooLarge }
         operation = try Operation(from: &reader)
         try reader.end()
     }

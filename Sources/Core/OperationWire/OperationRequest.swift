@@ -156,6 +156,8 @@ package struct OperationRequest: Hashable, Sendable {
     package var operation: Operation
     /// Set if the caller compares the result with that of another HSM.
     package var check: CheckRole?
+    /// The caller understands `OperationReply.publicKey`.
+    package var takesPublicKey: Bool = false
 
     package init(
         number: UInt64, session: UInt64, deadlineMilliseconds: UInt32,

@@ -180,6 +180,9 @@ final class DataWorker: RingWorker {
                     _ = testInput(like: input)
                 }
                 var answer = reply(.ok, .module, body)
+                if request.takesPublicKey, let first = body.objects.first {
+                    answer.publicKey = client.owned(first)?.publicComponents ?? []
+                }
                 answer.receipt =
                     streamReceipt.isEmpty ? receipt(for: body, of: request, client) : streamReceipt
                 return answer
@@ -439,11 +442,6 @@ final class DataWorker: RingWorker {
             let owned: DataClient.Owned? = client.owned(reference)
             let history: [ObjectAttribute] = owned?.history ?? []
             let object: ObjectHandle = try find(reference, client, .objectHandle)
-            if let known = owned?.publicComponents, !types.isEmpty,
-                types.allSatisfy({ known.value($0) != nil })
-            {
-                return .attributes(types.map { .init(type: $0, value: known.value($0), isSensitive: false) })
-            }
             var results: [OperationReply.AttributeResult] = try attributes(object, types, isRequested: true)
                 .map { result in
                     history.value(result.type).map { .init(type: result.type, value: $0, isSensitive: false) }

@@ -15,7 +15,7 @@ from e2e.support.commands import PATIENCE_SECONDS, execute, wait_for
 from e2e.support.cryptoki import OS_LOCKING, PARTITION, Buffer, Mechanism, Module, Words
 from e2e.support.faults import first_node_silent, isolated, powered_off, reconfigure, routes_cut, together
 from e2e.support.proxy import HOST
-from e2e.support.session import FIRST_KEY, KEY_GENERATION, SESSION_KEY, Session, software_encrypt
+from e2e.support.session import FIRST_KEY, KEY_GENERATION, P256, SESSION_KEY, Session, software_encrypt
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True, faults=True), pytest.mark.needs("routing")]
 
@@ -72,6 +72,22 @@ def test_a_card_takes_three_round_trips(cluster):
     # A busy machine can split a round in two, but cannot merge two.
     # A partition's keys can be renamed or destroyed, so each search there asks a node.
     assert min(counts[1:]) == (4 if PARTITION else 3)
+
+
+def test_a_new_public_key_is_read_without_a_round_trip(cluster):
+    counts, templates = [], ({"TOKEN": False, "EC_PARAMS": P256, "VERIFY": True}, {"TOKEN": False, "SIGN": True})
+    with rounds(cluster) as delivered, cluster.application(cluster.client("counted")) as session:
+        for _ in range(10):
+            before = len(delivered)
+            public, private = session("C_GenerateKeyPair", Mechanism("EC_KEY_PAIR_GEN"), *templates, Words(), Words())
+            point = session.get(public, "EC_POINT")
+            counts.append(len(delivered) - before)
+        signature = session.use("Sign", "ECDSA", private, bytes(32))
+        copy = session.create(
+            "copy", TOKEN=False, CLASS="CKO_PUBLIC_KEY", KEY_TYPE="CKK_EC", EC_PARAMS=P256, EC_POINT=point, VERIFY=True
+        )
+        session.verify("ECDSA", copy, signature, bytes(32))
+    assert min(counts[1:]) == 1
 
 
 def test_an_operation_takes_few_context_switches(cluster):

@@ -115,13 +115,12 @@ struct CallDriver<Plan: CallPlan> {
             route: route, kind: kind, number: library.nextRequestNumber(),
             owner: operation.allocates ? session : nil, key: key)
         let terms: CallEngine.RequestTerms = engine.terms(for: operation, as: kind, on: route, at: now)
-        guard
-            var bytes = try? OperationRequest(
-                number: request.number, session: session,
-                deadlineMilliseconds: now.milliseconds(until: terms.deadline), operation: operation,
-                check: terms.role
-            ).encode()
-        else { throw CallError(.tooLarge) }
+        var message: OperationRequest = OperationRequest(
+            number: request.number, session: session,
+            deadlineMilliseconds: now.milliseconds(until: terms.deadline),
+            operation: operation, check: terms.role)
+        if case .generatePackaged = operation { message.takesPublicKey = true }
+        guard var bytes = try? message.encode() else { throw CallError(.tooLarge) }
         // Even a request that fails may open a session on the HSM.
         if request.owner != nil { library.noteTouch(route, of: view, by: session) }
         transmit(&bytes, request, terms, replyBytes: operation.replyEstimate)

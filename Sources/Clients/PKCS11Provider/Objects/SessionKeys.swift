@@ -177,6 +177,7 @@ extension Library {
                 for (object, sealed) in zip(made, packages) {
                     object.recipe.withLock { $0 = .restore(sealed, template: $0.template) }
                 }
+                made[0].publicComponents.withLock { $0 = done.reply.publicKey }
                 isPackaged = true
             }
             let (mechanism, now): (UInt64, Instant) = (generation.mechanism.type, clock.now())

@@ -147,6 +147,8 @@ final class SessionObject: Sendable {
     private let hasReplacedCopies: Atomic<Bool> = Atomic(false)
     /// CKA_VALUE of a key that was derived only to be read; see ReadKeys.swift.
     let value = Mutex<[UInt8]?>(nil)
+    /// The components of a generated public key, which cannot change.
+    let publicComponents: Mutex<[ObjectAttribute]> = Mutex([])
     /// Set when a source of the recipe is destroyed and cannot be recreated.
     let hasLostSource = Atomic(false)
     /// Set while the last HSM that was given its package could not decrypt it. That HSM or the one that generated the

@@ -117,6 +117,7 @@ extension SessionObject {
         case CKA.ALWAYS_AUTHENTICATE: return flag(CKA_ALWAYS_AUTHENTICATE).map { .value(boolByte($0)) }
         default: break
         }
+        if let component = publicComponents.withLock({ $0.value(type) }) { return .value(component) }
         // Whether a value may be told is for the token to say.
         guard type != UInt64(CKA_VALUE) else { return value.withLock { $0.map { .value($0) } } }
         guard !ApplicationKey.Kind.secretComponents.contains(type) else { return nil }

@@ -67,7 +67,10 @@ extension Library {
         // unable to reach the mechanisms and keys of the preferred token host.
         for _ in view.directory.endpoints {
             let ready: EndpointSet? =
-                made.isPackaged ? nil : neighbour.map { view.table.active(among: EndpointSet($0)) }
+                made.isPackaged
+                ? nil
+                : slowChoice(of: call, insteadOf: made.route)
+                    ?? neighbour.map { view.table.active(among: EndpointSet($0)) }
             guard let better = ready ?? generators(for: call), !better.isEmpty, !better.contains(made.route)
             else { break }
             var other: ProviderCall = call
@@ -101,6 +104,20 @@ extension Library {
         }
         transport.retain(view.routes[made.route])
         return made.objects
+    }
+
+    /// The preferred routes that the router has passed over only for being slow; nil if there are none. An HSM that
+    /// packages keys looks slow beside one that fails to.
+    private func slowChoice(of call: ProviderCall, insteadOf used: Int) -> EndpointSet? {
+        guard let preferred = call.preferred, !preferred.contains(used) else { return nil }
+        let now: Instant = clock.now()
+        let slow: EndpointSet = call.view.table.active(among: preferred).subset { route in
+            switch call.view.router.state(of: route)?.standing(at: now) {
+            case .ejected(.slow, _)?, .halfOpen(.slow, _)?: true
+            default: false
+            }
+        }
+        return slow.isEmpty ? nil : slow
     }
 
     /// Keeps later keys away from a token host whose key has failed a call that another make might have served.

@@ -25,9 +25,10 @@ from e2e.vendors import cms
 OLD_KEYS = ["CMS MK 00", "CMS MK 01"]
 NEW_HSM = "hsm-d"
 VENDOR = "luna"
-MODEL = ["distance 2", "capacity 100 1"]
+# The capacity includes the reads that verify handles, so an operation takes about two of these requests.
+MODEL = ["distance 2", "capacity 350 1"]
 # Each operation runs on two HSMs, so it waits about 0.5 s: longer than the hedge time, and within the deadline.
-SATURATING_DESKS_PER_HSM = 24
+SATURATING_DESKS_PER_HSM = 40
 # A phase lasts for at least this many cards, and for two per desk.
 CARDS = 12
 

@@ -1,15 +1,15 @@
-// The standard library has no condition variable, and this module uses neither Foundation nor Dispatch.
+// The standard library has no condition variable, and a token host uses neither Foundation nor Dispatch.
 
 import Glibc
 
 /// A POSIX mutex with a condition variable.
-final class Condition: @unchecked Sendable {
+package final class Condition: @unchecked Sendable {
     // Safe: it holds only the two POSIX objects, which exist for use by several threads.
 
     private let mutex: UnsafeMutablePointer<pthread_mutex_t> = .allocate(capacity: 1)
     private let condition: UnsafeMutablePointer<pthread_cond_t> = .allocate(capacity: 1)
 
-    init() {
+    package init() {
         pthread_mutex_init(mutex, nil)
         var attributes: pthread_condattr_t = pthread_condattr_t()
         pthread_condattr_init(&attributes)
@@ -25,24 +25,36 @@ final class Condition: @unchecked Sendable {
         mutex.deallocate()
     }
 
+    package func lock() { pthread_mutex_lock(mutex) }
+    package func unlock() { pthread_mutex_unlock(mutex) }
+
     func withLock<Value>(_ body: () -> Value) -> Value {
-        pthread_mutex_lock(mutex)
-        defer { pthread_mutex_unlock(mutex) }
+        lock()
+        defer { unlock() }
         return body()
     }
 
-    /// Call inside `withLock`. It may also return early.
-    func wait(nanoseconds: Int64? = nil) {
-        guard let nanoseconds else {
+    /// Call while it is locked. It may also return early.
+    /// - Parameter end: A time of CLOCK_MONOTONIC.
+    /// - Returns: False if that time has come.
+    @discardableResult
+    package func wait(until end: timespec?) -> Bool {
+        guard var end else {
             pthread_cond_wait(condition, mutex)
-            return
+            return true
         }
-        var end: timespec = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &end)
-        let sum: Int = end.tv_nsec + Int(max(0, nanoseconds))
-        (end.tv_sec, end.tv_nsec) = (end.tv_sec + sum / 1_000_000_000, sum % 1_000_000_000)
-        pthread_cond_timedwait(condition, mutex, &end)
+        return pthread_cond_timedwait(condition, mutex, &end) != ETIMEDOUT
     }
 
-    func broadcast() { pthread_cond_broadcast(condition) }
+    func wait(nanoseconds: Int64? = nil) {
+        wait(
+            until: nanoseconds.map { nanoseconds in
+                var now: timespec = timespec()
+                clock_gettime(CLOCK_MONOTONIC, &now)
+                let sum: Int = now.tv_nsec + Int(max(0, nanoseconds))
+                return timespec(tv_sec: now.tv_sec + sum / 1_000_000_000, tv_nsec: sum % 1_000_000_000)
+            })
+    }
+
+    package func broadcast() { pthread_cond_broadcast(condition) }
 }

@@ -1,5 +1,6 @@
 import CProcess
 import Glibc
+import PKCS11
 import RingLink
 import TokenHostLink
 
@@ -10,58 +11,37 @@ import TokenHostLink
 
 /// State that several threads share. `State` need not be Sendable: only one thread at a time sees it.
 final class Monitor<State>: @unchecked Sendable {
-    // Safe: `state` is read and written only while `mutex` is held.
+    // Safe: `state` is read and written only while `condition` is locked.
 
-    private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
-    private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+    private let condition: Condition = Condition()
     private var state: State
 
-    init(_ state: sending State) {
-        self.state = state
-        pthread_mutex_init(mutex, nil)
-        var attributes = pthread_condattr_t()
-        pthread_condattr_init(&attributes)
-        pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
-        pthread_cond_init(condition, &attributes)
-        pthread_condattr_destroy(&attributes)
-    }
-
-    deinit {
-        pthread_cond_destroy(condition)
-        pthread_mutex_destroy(mutex)
-        condition.deallocate()
-        mutex.deallocate()
-    }
+    init(_ state: sending State) { self.state = state }
 
     /// Runs `body` alone, then wakes the threads that wait for a change.
     func change<Result>(_ body: (inout State) -> Result) -> Result {
-        pthread_mutex_lock(mutex)
+        condition.lock()
         defer {
-            pthread_cond_broadcast(condition)
-            pthread_mutex_unlock(mutex)
+            condition.broadcast()
+            condition.unlock()
         }
         return body(&state)
     }
 
     /// Runs `body` alone, without waking anyone.
     func look<Result>(_ body: (State) -> Result) -> Result {
-        pthread_mutex_lock(mutex)
-        defer { pthread_mutex_unlock(mutex) }
+        condition.lock()
+        defer { condition.unlock() }
         return body(state)
     }
 
     /// Runs `body` alone, again after every change, until it returns something; nil when `end` comes first.
     func wait<Result>(until end: HostInstant? = nil, _ body: (inout State) -> Result?) -> Result? {
-        pthread_mutex_lock(mutex)
-        defer { pthread_mutex_unlock(mutex) }
+        condition.lock()
+        defer { condition.unlock() }
         while true {
             if let result = body(&state) { return result }
-            guard let end else {
-                pthread_cond_wait(condition, mutex)
-                continue
-            }
-            var limit = end.timespec
-            if pthread_cond_timedwait(condition, mutex, &limit) == ETIMEDOUT { return body(&state) }
+            if !condition.wait(until: end?.timespec) { return body(&state) }
         }
     }
 }

@@ -38,7 +38,9 @@ final class IdleSessions: Sendable {
         }
     }
 
-    var hasExpired: Bool { entries.withLock { $0.first?.isFresh == false } }
+    func hasAny(onlyExpired: Bool) -> Bool {
+        entries.withLock { $0.first.map { !onlyExpired || !$0.isFresh } ?? false }
+    }
 
     /// Returns the sessions that the caller has to close.
     func remove(onlyExpired: Bool) -> [SessionState] {
@@ -66,7 +68,10 @@ extension Token {
         return session
     }
 
-    package var hasExpiredSessions: Bool { module.registry(ofSlot: slotID).idleSessions.hasExpired }
+    package func hasIdleSessions(onlyExpired: Bool) -> Bool {
+        module.registry(ofSlot: slotID).idleSessions.hasAny(onlyExpired: onlyExpired)
+    }
+
     /// See `HandleRegistry.isFull`.
     package var isFull: Bool { module.registry(ofSlot: slotID).isFull }
 

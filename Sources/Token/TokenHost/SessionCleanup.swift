@@ -35,7 +35,9 @@ final class SessionCleanup: Sendable {
     func start(on token: Token, of clients: DataClients) {
         let isFull: Bool = token.isFull
         let limit: Int64 = isFull ? .max : RingClock.now() - Self.lifetimeNanoseconds
-        guard isFull || token.hasExpiredSessions || owners.withLock({ $0.values.contains { $0 <= limit } })
+        guard
+            token.hasIdleSessions(onlyExpired: !isFull)
+                || owners.withLock({ $0.values.contains { $0 <= limit } })
         else { return }
         task.start { [self] in
             token.closeIdleSessions(onlyExpired: !isFull)

@@ -35,8 +35,10 @@ static postponed_t *find_postponed(S) {
     return NULL;
 }
 
-static CK_RV postpone_init(CK_C_SignInit init, S, MECHANISM, KEY) {
-    if (mechanism == NULL || mechanism->mechanism != CKM_SHA256_HMAC) return init(session, mechanism, key);
+static CK_RV instant_C_SignInit(S, MECHANISM, KEY) {
+    if (mechanism == NULL || mechanism->mechanism != CKM_SHA256_HMAC) {
+        return computing.C_SignInit(session, mechanism, key);
+    }
     postponed_t *postponed = find_postponed(CK_INVALID_HANDLE);
     if (postponed == NULL) return CKR_DEVICE_MEMORY;
     postponed->session = session;
@@ -44,22 +46,18 @@ static CK_RV postpone_init(CK_C_SignInit init, S, MECHANISM, KEY) {
     return CKR_OK;
 }
 
-static CK_RV resume_init(CK_C_SignInit init, S) {
+static CK_RV resume_init(S) {
     postponed_t *postponed = find_postponed(session);
     if (postponed == NULL) return CKR_OK;
     postponed->session = CK_INVALID_HANDLE;
     CK_MECHANISM mechanism = {CKM_SHA256_HMAC, NULL, 0};
-    return init(session, &mechanism, postponed->key);
-}
-
-static CK_RV instant_C_SignInit(S, MECHANISM, KEY) {
-    return postpone_init(computing.C_SignInit, session, mechanism, key);
+    return computing.C_SignInit(session, &mechanism, postponed->key);
 }
 
 static CK_RV instant_C_Sign(S, IN(data), OUT(output)) {
     postponed_t *postponed = find_postponed(session);
     if (postponed == NULL || !is_instant_value(data, data_length, INSTANT_INPUT)) {
-        CK_RV result = resume_init(computing.C_SignInit, session);
+        CK_RV result = resume_init(session);
         return result != CKR_OK ? result : computing.C_Sign(session, data, data_length, output, output_length);
     }
     CK_ULONG capacity = *output_length;

@@ -13,6 +13,7 @@ extension EtcdLog {
     mutating func follow(_ state: PrefixState) {
         let previousEnd = prefix?.head?.end
         prefix = state
+        completeFollowerReads(state)
         guard upload == nil, download == nil, !isPending(.fetch), !isPending(.announcement) else { return }
         guard let head = state.head else { return initialize(state, because: .empty) }
         guard head.cluster == cluster else { return suspend(Problem.otherCluster) }
@@ -115,7 +116,7 @@ extension EtcdLog {
 
 extension PrefixState {
     /// Whether a log that ends at `position` is a prefix of etcd's. The poll must have read the end of its term.
-    fileprivate func contains(_ position: LogPosition) -> Bool {
+    func contains(_ position: LogPosition) -> Bool {
         guard let head else { return false }
         if position.term <= head.origin.term { return position.index <= head.origin.index }
         let end: LogIndex? =

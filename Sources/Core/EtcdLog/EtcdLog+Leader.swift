@@ -3,7 +3,7 @@ import LogModel
 import NodeCore
 import WireFormat
 
-// Election, appends and reads. One append is in flight at a time, and the proposals that arrive meanwhile form the
+// Election and appends. One append is in flight at a time, and the proposals that arrive meanwhile form the
 // next. An append whose outcome is unknown is repeated unchanged; the head then shows whether it was committed.
 
 /// The state of one term on its leader.
@@ -33,14 +33,6 @@ struct Leadership: Sendable {
     var snapshotNotBefore = Duration.zero
     var configurationIndex = LogIndex.zero
     var successor: NodeID?
-    /// Reads that the poll in flight confirms, and those that arrived after it was sent.
-    var confirming: [UInt64] = []
-    var reads: [UInt64] = []
-
-    mutating func beginConfirmation() {
-        confirming += reads
-        reads = []
-    }
 
     mutating func prepare(_ payloads: [Payload]) {
         let batch = Batch(previous: head.end, term: term, payloads: payloads)
@@ -93,12 +85,8 @@ extension EtcdLog {
     }
 
     mutating func resign() {
-        if let former = leadership {
-            for token in former.confirming + former.reads {
-                events.append(.confirmed(.notLeader(leader: nil), token: token))
-            }
-            prefix?.leader = nil
-        }
+        rejectReads()
+        if leadership != nil { prefix?.leader = nil }
         (leadership, upload) = (nil, nil)
         forget(.append, .upload, .trim)
         releaseLease()
@@ -182,19 +170,6 @@ extension EtcdLog {
         resign()
     }
 
-    // MARK: Reads
-
-    mutating func confirmRead(_ token: UInt64) {
-        guard role == .leader, let pending = leadership.map({ $0.reads.count + $0.confirming.count }) else {
-            return events.append(.confirmed(.notLeader(leader: leader), token: token))
-        }
-        guard pending < settings.raft.maxPendingReads else {
-            return events.append(.confirmed(.tooManyPending, token: token))
-        }
-        leadership?.reads.append(token)
-        poll()
-    }
-
     mutating func confirmLeadership(_ state: PrefixState) {
         guard state.values[Key.leader] == leadership?.record, let head = state.head, head.end >= endAtPoll
         else {
@@ -202,11 +177,6 @@ extension EtcdLog {
             return follow(state)
         }
         if state.values[Key.head] == leadership?.append?.headValue { appended(false, state.values) }
-        // Followers may have applied an append whose response has not arrived here, so the index is etcd's.
-        for token in leadership?.confirming ?? [] {
-            events.append(.confirmed(.ready(head.end.index), token: token))
-        }
-        leadership?.confirming = []
-        if leadership?.reads.isEmpty == false { poll() }
+        completeReads(at: head)
     }
 }

@@ -38,6 +38,9 @@ package struct EtcdLog: ReplicatedLog {
 
     /// The result of the last poll.
     var prefix: PrefixState?
+    /// Whether that poll has shown the local log to be a prefix of etcd's.
+    var sharesHistory: Bool = false
+    var reads: PendingReads = PendingReads()
     var leadership: Leadership?
     var upload: Upload?
     var download: Download?
@@ -173,7 +176,7 @@ package struct EtcdLog: ReplicatedLog {
         guard !isPending(.poll), role != .candidate else { return }
         pollDue = clock + EtcdLimits.pollPeriod
         endAtPoll = local.end
-        leadership?.beginConfirmation()
+        reads.beginConfirmation()
         run(
             EtcdTransaction(
                 success: [.read(Key.polled), .read(.key(Key.end(of: endAtPoll.term)))], timeout: .seconds(1)),
@@ -202,6 +205,7 @@ package struct EtcdLog: ReplicatedLog {
                 call(.readLeaseTime(held), for: .leaseTime)
             }
             if leadership == nil { follow(state) } else { confirmLeadership(state) }
+            if !reads.waiting.isEmpty { poll() }
         case (.watch, .changes(let changes)):
             calls[result.id] = .watch
             watched(changes)

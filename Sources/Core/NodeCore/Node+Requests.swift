@@ -64,13 +64,14 @@ extension Node {
         let held = heldReads.isEmpty ? [] : heldReads.filter { $0.index <= appliedIndex }
         if !held.isEmpty { heldReads.removeAll { $0.index <= appliedIndex } }
         for held in held { answer(held.read.ticket, reply(to: held.read.request)) }
-        if !desk.dueReads.isEmpty { atDesk { $0.answerDueReads($1.appliedIndex, &$2) } }
+        if !desk.dueReads.isEmpty { atDesk { $0.answerDueReads($1, &$2) } }
     }
 
     var standing: RequestDesk.Standing {
         RequestDesk.Standing(
             isLeader: isLeader, leader: log.leader, term: log.term,
             isLedByWitness: log.leader.map { isWitness($0) } == true,
+            confirmsReads: log.confirmsReadsAsFollower && !isFenced, isMigrating: isFenced,
             links: linkedPeers, isRemoved: isRemoved,
             isStorageImpeded: log.isImpeded, reachableVoters: reachableVoters, voters: voters.count,
             quorum: log.quorum(of: voters.count), outage: log.condition.outage,
@@ -91,6 +92,7 @@ extension Node {
                 execute(request.request, request.freshIdentifier, request.askedAt, for: .local(id))
             case .send(let forwarded, let leader):
                 effects.send.append(PeerEnvelope(to: leader, message: .request(forwarded)))
+            case .confirmRead(let question): ask(.confirmRead(token: question))
             case .read(let id, let request): finish(id, reply(to: request))
             case .answer(let id, let reply): finish(id, reply)
             }
@@ -261,6 +263,11 @@ extension Node {
     }
 
     mutating func readOutcome(_ token: UInt64, _ outcome: ReadOutcome) {
+        if RequestDesk.isQuestion(token) {
+            var index: LogIndex?
+            if case .ready(let confirmed) = outcome { index = confirmed }
+            return atDesk { [own = settings.id] in $0.confirmed(token, at: index, by: own, $1, &$2) }
+        }
         if let question = leading?.members.questions.removeValue(forKey: token) {
             return careForMembers { $0.confirmed(question, outcome, $1, &$2) }
         }

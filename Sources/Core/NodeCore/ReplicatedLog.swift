@@ -41,6 +41,8 @@ package protocol ReplicatedLog: Sendable {
     /// Whether the local disk is full or stalled.
     var isImpeded: Bool { get }
     var condition: LogCondition { get }
+    /// Whether this node can confirm a read although it does not lead.
+    var confirmsReadsAsFollower: Bool { get }
     /// How much longer than `NodeSettings.leaderPatience` it can take to replace a leader.
     var electionDelay: Duration { get }
 
@@ -84,7 +86,7 @@ package enum LogRequest: Sendable {
     case propose([UInt8], token: UInt64)
     /// Change the members. One voter changes at a time.
     case proposeMembers(VoterConfiguration, token: UInt64)
-    /// Verify that this node is still the leader.
+    /// Obtain the index for a linearizable read. On the leader, this verifies that it still leads.
     case confirmRead(token: UInt64)
     /// Ask every follower for a new response.
     case poll

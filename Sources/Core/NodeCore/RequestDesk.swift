@@ -58,6 +58,8 @@ struct RequestDesk: Sendable {
         /// This node leads: carry it out, and `finish` it.
         case execute(ClientRequestID, LocalRequest)
         case send(ForwardedRequest, to: NodeID)
+        /// Ask this node's own engine for the index of a batch of reads.
+        case confirmRead(question: UInt64)
         /// This node's own catalog has come far enough to answer it.
         case read(ClientRequestID, ClientRequest)
         case answer(ClientRequestID, ClientReply)
@@ -70,6 +72,10 @@ struct RequestDesk: Sendable {
         var leader: NodeID?
         var term: Term
         var isLedByWitness = false
+        /// Its engine confirms reads without the leader.
+        var confirmsReads: Bool = false
+        /// It has applied the last entry of its engine.
+        var isMigrating: Bool = false
         var links: Set<NodeID>
         var isRemoved: Bool
         var isStorageImpeded: Bool
@@ -123,6 +129,7 @@ struct RequestDesk: Sendable {
     /// Sends the requests again that wait for a node that is not the leader any more.
     mutating func reroute(sentTo lost: NodeID?, _ standing: Standing, _ effects: inout [Effect]) {
         let leader = standing.isLeader ? settings.id : standing.leader
+        let ownReads: [ClientRequestID] = takeBackOwnReads(at: standing.now)
         forgetReadBatch(unlessOf: leader, lost: lost)
         for id in requests.keys.sorted() {
             guard let sentTo = requests[id]?.sentTo, sentTo != leader || sentTo == lost else { continue }
@@ -132,6 +139,8 @@ struct RequestDesk: Sendable {
             takeBack(id, at: standing.now)
             route(id, standing, &effects)
         }
+        for id in ownReads { route(id, standing, &effects) }
+        askForReads(at: standing.now, &effects)
     }
 
     private mutating func route(_ id: ClientRequestID, _ standing: Standing, _ effects: inout [Effect]) {
@@ -153,6 +162,10 @@ struct RequestDesk: Sendable {
         } else if standing.isLeader {
             give(id, to: settings.id, in: standing.term)
             effects.append(.execute(id, request))
+        } else if request.request.isRead, standing.confirmsReads, !standing.isStorageImpeded {
+            give(id, to: settings.id, in: standing.term)
+            waitingReads.append(id)
+            askForReads(at: standing.now, &effects)
         } else if let leader = standing.leader, standing.links.contains(leader) {
             give(id, to: leader, in: max(standing.term, request.leaderTerm ?? standing.term))
             if request.request.isRead, !standing.isStorageImpeded {

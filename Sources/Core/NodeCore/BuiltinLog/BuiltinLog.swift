@@ -224,6 +224,7 @@ package struct BuiltinLog: ReplicatedLog {
         LogCondition(bootstrapAwaits: raft.founding?.unheard, rejoin: raft.rejoin, lostEnd: raft.lostEnd)
     }
 
+    package var confirmsReadsAsFollower: Bool { false }
     package var electionDelay: Duration { .zero }
     package func quorum(of voters: Int) -> Int { voters / 2 + 1 }
     package func isResponsive(_ peer: PeerStatus) -> Bool {

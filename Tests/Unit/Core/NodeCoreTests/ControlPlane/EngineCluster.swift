@@ -94,7 +94,13 @@ final class EngineCluster {
             of: id)
     }
 
-    func beginRead(through id: NodeID) { readFloors[cluster.ask(.readCatalog, of: id)] = highestApplied }
+    @discardableResult
+    func beginRead(through id: NodeID) -> UInt64 {
+        let floor = highestApplied
+        let request = cluster.ask(.readCatalog, of: id)
+        readFloors[request] = floor
+        return request
+    }
 
     @discardableResult
     func beginGeneration(through id: NodeID) -> UInt64 {

@@ -27,6 +27,37 @@ import WireFormat
         test.wait("the write") { test.acknowledged.count > count }
     }
 
+    @Test(arguments: [false, true]) func aReadDoesNotWaitForTheLeaseOfAFailedLeader(isPaused: Bool) {
+        useLongLeases()
+        let (leader, survivor) = (test.leader, test.follower)
+        test.etcd.stallsWatches = true
+        test.write(through: leader)
+        if isPaused { test.cluster.paused = [leader] } else { test.cluster.crash(leader) }
+        let read = test.beginRead(through: survivor)
+        guard case .catalog? = test.cluster.reply(read, of: survivor) else {
+            Issue.record("the read has failed")
+            return
+        }
+        #expect(test.cluster.nodes[survivor]?.node.log.leader == leader)
+        test.heal()
+        test.verify()
+    }
+
+    @Test func aFollowerThatMissedAMigrationConfirmsNoReadFromEtcd() {
+        let test = EngineCluster(.etcd)
+        let (migration, follower) = (test.prepareMigration(), test.follower)
+        test.cluster.paused = [follower]
+        #expect(test.ask(migration, of: test.leader) == .done)
+        test.cluster.run(milliseconds: 500)
+        test.write(through: test.leader)
+        test.cluster.loses = { $0.to == follower }
+        test.cluster.paused = []
+        test.beginRead(through: follower)
+        test.cluster.run(milliseconds: 500)
+        test.cluster.loses = nil
+        test.verify()
+    }
+
     @Test(arguments: [false, true]) func onlyARenewedLeaseOccupiesThePrefix(isRenewed: Bool) {
         useLongLeases()
         let successor = EngineCluster(.builtin)

@@ -59,20 +59,22 @@ extension EndpointBoard {
             // Faster calls are beyond every multiple of their usual time when the hedge time ends.
             let floor: Int64 = settings.hedgeNanoseconds / Int64(settings.slownessFactor)
             state.callTimes.add(response, of: attempt.type, floor: floor)
+            state.typicalTimes.add(response, of: attempt.type)
         }
         guard !isEjected(position) else {
             change(position, record)
-            return cure(position, response: response, at: now)
+            return cure(position, response: response, to: attempt.type, at: now)
         }
         let wantsComparison = sample(position) { state in
             record(in: &state)
             return isSuccess && state.successes % Self.comparisonInterval == 0
         }
         guard wantsComparison == true else { return }
-        let medians = medians(excluding: position)
+        let medians = medians(excluding: position, for: attempt.type)
         let reason = change(position) { state in
             state.comparison(
-                medianResponse: medians.response, medianFailureRatio: medians.failureRatio, settings)
+                for: attempt.type, medianResponse: medians.response, medianFailureRatio: medians.failureRatio,
+                settings)
         }
         if let reason { eject(position, reason, at: now) }
     }
@@ -82,7 +84,7 @@ extension EndpointBoard {
         let reason = change(position) { state in
             state.failed(isGone: isGone, answers: answers, at: now, settings)
                 ?? state.comparison(
-                    medianResponse: nil, medianFailureRatio: medians.failureRatio, settings)
+                    for: CallType(), medianResponse: nil, medianFailureRatio: medians.failureRatio, settings)
         }
         if let reason { eject(position, reason, at: now) }
     }
@@ -117,8 +119,9 @@ extension EndpointBoard {
 
     /// An answer from an endpoint that is out brings it back in, once its time is over; one that is still as
     /// slow as when it was ejected for that stays out.
-    func cure(_ position: Int, response: Int64, at now: Instant) {
-        let median = medians(excluding: position).response
+    /// - Parameter type: Nil for a probe.
+    func cure(_ position: Int, response: Int64, to type: CallType? = nil, at now: Instant) {
+        let median = medians(excluding: position, for: type).response
         change(position) { state in
             guard case .halfOpen = state.standing(at: now) else { return }
             guard state.isCured(response: response, medianResponse: median, settings) else {

@@ -82,15 +82,17 @@ struct EndpointBoard: Sendable {
     }
 
     /// The others' medians.
-    func medians(excluding position: Int) -> (response: Int64?, failureRatio: Int) {
+    /// - Parameter type: Nil for the response times of all calls.
+    func medians(excluding position: Int, for type: CallType? = nil) -> (response: Int64?, failureRatio: Int)
+    {
         var responses = Median()
         var ratios = Median()
         for other in cells.indices where other != position && endpoints[other].isInService {
             let state = cells[other].change { $0 }
+            let response: Int64 =
+                type.map { state.typicalTimes.estimate(for: $0) ?? 0 } ?? state.responseNanoseconds
             // A longer route is expected to be slower.
-            if state.responseNanoseconds > 0, distance(of: other) == distance(of: position) {
-                responses.add(state.responseNanoseconds)
-            }
+            if response > 0, distance(of: other) == distance(of: position) { responses.add(response) }
             ratios.add(Int64(state.failureRatio(volume: settings.smallestVolume) ?? 0))
         }
         return (responses.value, Int(ratios.value ?? 0))

@@ -54,6 +54,7 @@ package struct EndpointState: Hashable, Sendable {
     /// When a call or a probe last waited for it in vain; nil if it has answered since.
     var silentAt: Instant?
     var callTimes: CallTimes = CallTimes()
+    var typicalTimes: TypicalTimes = TypicalTimes()
     /// The successful calls that no hedge has used up.
     private var hedgeCredit: Int = 0
     private var configuredLimit: Int
@@ -182,18 +183,18 @@ package struct EndpointState: Hashable, Sendable {
 
     /// Whether it compares badly with the others.
     /// - Parameters:
-    ///   - medianResponse: The others' median of `responseNanoseconds`; nil when none is known.
+    ///   - medianResponse: The others' median time for this type of call; nil when none is known.
     ///   - medianFailureRatio: The others' median of `failureRatio`, in per mille.
     package func comparison(
-        medianResponse: Int64?, medianFailureRatio: Int, _ settings: RouterSettings
+        for type: CallType, medianResponse: Int64?, medianFailureRatio: Int, _ settings: RouterSettings
     ) -> EjectionReason? {
         if let ratio = window.ratio(volume: settings.smallestVolume),
             ratio > medianFailureRatio + settings.failureRatioPerMille
         {
             return .failureRatio
         }
-        guard let medianResponse, isSlow(responseNanoseconds, medianResponse, settings) else { return nil }
-        return .slow
+        guard let medianResponse, let own = typicalTimes.reliableEstimate(for: type) else { return nil }
+        return isSlow(own, medianResponse, settings) ? .slow : nil
     }
 
     private func isSlow(_ response: Int64, _ median: Int64, _ settings: RouterSettings) -> Bool {
@@ -267,6 +268,7 @@ package struct EndpointState: Hashable, Sendable {
         window = FailureWindow()
         responseNanoseconds = 0
         occupancy256 = 256
+        typicalTimes = TypicalTimes()
         forgivenAt = now
     }
 

@@ -126,6 +126,31 @@ import Testing
         #expect(Double(slow.percentile(99)) <= 1.5 * Double(healthy.percentile(99)))
     }
 
+    @Test(arguments: [false, true]) func onlyCallsOfOneTypeShowThatARouteIsSlow(isSameType: Bool) {
+        let router = Router(endpoints: Self.names(3))
+        var now: Int64 = 1
+        for _ in 0..<8 {
+            for route in [1, 2, 0] {
+                var call = router.begin(eligible: EndpointSet(route), at: Self.at(now))
+                call.type = CallType(mechanism: route == 0 && !isSameType ? 2 : 1)
+                _ = router.next(&call, at: Self.at(now))
+                now += route == 0 ? 200_000_000 : 1_000_000
+                #expect(router.ended(&call, on: route, .success, at: Self.at(now)) == .finished)
+                router.finish(&call, at: Self.at(now))
+            }
+        }
+        #expect(router.state(of: 0)?.ejections == (isSameType ? 1 : 0))
+    }
+
+    @Test func oneSlowResponseIsSoonForgotten() {
+        var times = TypicalTimes()
+        for response: Int64 in [300, 2, 2, 2, 2, 2, 2, 2] {
+            #expect(times.reliableEstimate(for: CallType()) == nil)
+            times.add(response * 1_000_000, of: CallType())
+        }
+        #expect(times.reliableEstimate(for: CallType()) ?? .max < 5_000_000)
+    }
+
     @Test func aStandbyIsUsedOnlyWhileNobodyElseCanBe() {
         let endpoints = [
             RouterEndpoint(name: "a"), RouterEndpoint(name: "b", priority: 1),

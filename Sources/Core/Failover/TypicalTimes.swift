@@ -1,0 +1,33 @@
+// A route that generates RSA keys is not slower than one that computes MACs. Routes are therefore compared only by
+// their times for the same type of call.
+
+/// The recent response times on one route, for each type of call.
+struct TypicalTimes: Hashable, Sendable {
+    private struct Entry: Hashable, Sendable {
+        var nanoseconds: Int64
+        var count: Int = 0
+    }
+
+    private static let typeLimit: Int = 64
+    /// Fewer responses say too little against a route.
+    private static let smallestSample: Int = 8
+    private var entries: [CallType: Entry] = [:]
+
+    /// In nanoseconds; nil without a response.
+    func estimate(for type: CallType) -> Int64? { entries[type.forAllKeys]?.nanoseconds }
+
+    /// The same, but nil until there have been enough responses.
+    func reliableEstimate(for type: CallType) -> Int64? {
+        entries[type.forAllKeys].flatMap { $0.count >= Self.smallestSample ? $0.nanoseconds : nil }
+    }
+
+    /// The estimate falls faster than it rises, so that one slow response, as after a login, is soon forgotten.
+    mutating func add(_ response: Int64, of type: CallType) {
+        if entries.count >= Self.typeLimit { entries = [:] }
+        func update(_ entry: inout Entry) {
+            entry.nanoseconds += (response - entry.nanoseconds) / (response < entry.nanoseconds ? 2 : 8)
+            entry.count = min(entry.count + 1, Self.smallestSample)
+        }
+        update(&entries[type.forAllKeys, default: Entry(nanoseconds: response)])
+    }
+}

@@ -15,6 +15,13 @@ enum OperationMessagesTarget: FuzzTarget {
         if let layout = try? ParameterLayout(text: String(decoding: bytes, as: UTF8.self)) {
             hold(layout.fields.offsets(in: .lp64).size % 8 == 0, "a structure does not end on a word")
         }
+        if let changes = try? ObjectListChanges(decoding: bytes) {
+            check(changes, bytes, { $0.encoded }, { try ObjectListChanges(decoding: $0) })
+            let checksum = ObjectListChanges.checksum(of: directory)
+            if let result = changes.applied(to: directory, checksum: checksum) {
+                hold((try? result.list.encode()) != nil, "a changed list cannot be written")
+            }
+        }
         switch (input.first ?? 0) % 3 {
         case 0:
             guard let request = try? OperationRequest(decoding: bytes) else { return }
@@ -112,6 +119,15 @@ enum OperationMessagesTarget: FuzzTarget {
             Seed(name: "reply-\(name)", bytes: [1] + (try reply.encode()))
         }
         let layout = Seed(name: "layout", bytes: [2] + VendorMechanism.builtIn[0].layout.utf8)
-        return requests + answers + [layout, Seed(name: "directory", bytes: [2] + (try directory.encode()))]
+        var changes = ObjectListChanges()
+        let names = directory.endpoints.map(\.name)
+        changes.complete(ObjectListHeader(digest: 1, applied: 1), endpoints: names)
+        let entry = try directory.keys[0].encoded(endpointCount: names.count)
+        changes.record(1, from: nil, to: .init(entry, isPrivate: true))
+        changes.complete(ObjectListHeader(digest: 2, applied: 2), endpoints: names)
+        return requests + answers + [
+            layout, Seed(name: "directory", bytes: [2] + (try directory.encode())),
+            Seed(name: "object-changes", bytes: [2] + changes.encoded),
+        ]
     }
 }

@@ -213,6 +213,15 @@ extension Directory.Key {
         }
     }
 
+    init(decoding bytes: [UInt8], endpointCount: Int) throws(WireError) {
+        self = try decodeBytes(bytes) { raw throws(WireError) in
+            var reader: ByteReader = ByteReader(raw)
+            let key: Directory.Key = try Directory.Key(from: &reader, endpointCount: endpointCount)
+            try reader.end()
+            return key
+        }
+    }
+
     init(from reader: inout ByteReader, endpointCount: Int) throws(WireError) {
         number = try reader.uint64()
         guard number > 0, number <= DirectoryLimits.keyNumber else { throw .tooLarge }

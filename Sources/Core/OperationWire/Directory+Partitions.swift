@@ -145,12 +145,9 @@ extension Directory.Key {
     var carriesObject: Bool { flags.contains(Self.objectFlag) }
 
     func carriedObject(endpointCount: Int) throws(WireError) -> Directory.Key {
-        try decodeBytes(attributes.first?.value ?? []) { raw throws(WireError) in
-            var reader = ByteReader(raw)
-            var object = try Directory.Key(from: &reader, endpointCount: endpointCount)
-            try reader.end()
-            object.partition = SlotNumber(clamping: length)
-            return object
-        }
+        var object: Directory.Key = try Directory.Key(
+            decoding: attributes.first?.value ?? [], endpointCount: endpointCount)
+        object.partition = SlotNumber(clamping: length)
+        return object
     }
 }

@@ -10,12 +10,17 @@ package struct EncodedEntries: Sendable {
         var entries: [(number: UInt64, length: Int)] = []
         var checksums = FNV1a.Cache()
 
-        /// Returns the change in the number of entries; nil if nothing has changed.
-        mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int? {
+        /// Where an entry is, or would be inserted.
+        func place(of number: UInt64) -> (index: Int, range: Range<Int>, exists: Bool) {
             let index = entries.lastIndex { $0.number < number }.map { $0 + 1 } ?? 0
             let start = bytes.count - entries[index...].reduce(0) { $0 + $1.length }
             let exists = index < entries.count && entries[index].number == number
-            let range = start..<start + (exists ? entries[index].length : 0)
+            return (index, start..<start + (exists ? entries[index].length : 0), exists)
+        }
+
+        /// Returns the change in the number of entries; nil if nothing has changed.
+        mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int? {
+            let (index, range, exists): (Int, Range<Int>, Bool) = place(of: number)
             guard (exists ? Array(bytes[range]) : nil) != new else { return nil }
             bytes.replaceSubrange(range, with: new ?? [])
             checksums = FNV1a.Cache()
@@ -39,6 +44,12 @@ package struct EncodedEntries: Sendable {
         if blocks[place]?.entries.isEmpty == true { blocks[place] = nil }
         count += change ?? 0
         return change != nil
+    }
+
+    package subscript(number: UInt64) -> [UInt8]? {
+        guard let block = blocks[number / Self.numbersInBlock] else { return nil }
+        let (_, range, exists): (Int, Range<Int>, Bool) = block.place(of: number)
+        return exists ? Array(block.bytes[range]) : nil
     }
 
     var byteCount: Int { blocks.values.reduce(0) { $0 + $1.bytes.count } }

@@ -95,8 +95,11 @@ extension KeyPolicy {
         return entries
     }
 
-    /// Reads one of `storedEntries`, in their order.
-    mutating func takeEntry(_ identifier: [UInt8], _ rules: [ObjectAttribute]) throws(WireError) {
+    /// Reads one of `storedEntries`, in their order. Returns whether it is one of `keys`.
+    @discardableResult
+    mutating func readEntry(from reader: inout ByteReader) throws(WireError) -> Bool {
+        let identifier: [UInt8] = try reader.bytes(limit: OperationLimits.identifierBytes)
+        let rules: [ObjectAttribute] = try [ObjectAttribute](from: &reader)
         if let part = rules.value(CKA.VALUE) {
             access += part
         } else if identifier == Self.checksIdentifier {
@@ -113,10 +116,12 @@ extension KeyPolicy {
             hadOtherMakes = true
         } else if identifier == Self.packagesIdentifier {
             packagesValidSince = rules.number(CKA.stateRule) ?? .max
-        } else if identifier.count > KeyIdentity.byteCount, identifier.starts(with: Self.guardedPrefix) {
-            keys[Array(identifier.dropFirst(Self.guardedPrefix.count))] = rules
         } else {
-            keys[identifier] = rules
+            let isGuarded: Bool =
+                identifier.count > KeyIdentity.byteCount && identifier.starts(with: Self.guardedPrefix)
+            keys[isGuarded ? Array(identifier.dropFirst(Self.guardedPrefix.count)) : identifier] = rules
+            return true
         }
+        return false
     }
 }

@@ -104,17 +104,18 @@ package struct KeyPolicy: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         self = try decodeBytes(bytes) { raw throws(WireError) in
             var reader = ByteReader(raw)
-            return try KeyPolicy(from: &reader)
+            return try KeyPolicy(from: &reader) { policy, reader throws(WireError) in
+                try policy.readEntry(from: &reader)
+            }
         }
     }
 
-    private init(from reader: inout ByteReader) throws(WireError) {
+    init(
+        from reader: inout ByteReader, entry: (inout KeyPolicy, inout ByteReader) throws(WireError) -> Void
+    ) throws(WireError) {
         try reader.expect(Self.magic)
         appliedIndex = try reader.uint64()
-        for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) {
-            let identifier = try reader.bytes(limit: OperationLimits.identifierBytes)
-            try takeEntry(identifier, try [ObjectAttribute](from: &reader))
-        }
+        for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) { try entry(&self, &reader) }
         for _ in 0..<(try reader.count(limit: DirectoryLimits.mechanisms)) {
             allowedDerivations.append(try reader.uint64())
         }

@@ -13,11 +13,14 @@ struct ObjectListFiles {
         /// The positions of the endpoints that `entries` refer to.
         var holders: [UInt32] = []
         var entries = EncodedEntries()
+        var recent: ObjectListChanges = ObjectListChanges()
         /// Nil while the file is out of date.
         var digest: UInt64?
 
         mutating func apply(_ changes: [UInt64: Directory.Key?]) {
+            var wasPrivate: [UInt64: Bool] = [:]
             for (number, key) in changes {
+                wasPrivate[number] = keys[number]?.flags.contains(.isPrivate)
                 for replica in keys[number]?.replicas ?? [] {
                     replicaCounts[replica.endpoint, default: 0] -= 1
                 }
@@ -37,7 +40,15 @@ struct ObjectListFiles {
                     .init(
                         endpoint: UInt32(current.firstIndex(of: $0.endpoint) ?? 0), identifier: $0.identifier)
                 }
-                if entries.set(try? key?.encoded(endpointCount: current.count), at: number) { digest = nil }
+                let (old, new): ([UInt8]?, [UInt8]?) = (
+                    entries[number], try? key?.encoded(endpointCount: current.count)
+                )
+                guard entries.set(new, at: number) else { continue }
+                let isPrivate: Bool = key?.flags.contains(.isPrivate) == true
+                recent.record(
+                    number, from: old.map { .init($0, isPrivate: wasPrivate[number] ?? isPrivate) },
+                    to: new.map { .init($0, isPrivate: isPrivate) })
+                digest = nil
             }
         }
     }
@@ -51,6 +62,10 @@ struct ObjectListFiles {
     init(runDirectory: String) { self.runDirectory = runDirectory }
 
     private func path(_ slot: SlotNumber) -> String { "\(runDirectory)/\(ObjectListHeader.fileName(slot))" }
+
+    private func changesPath(_ slot: SlotNumber) -> String {
+        "\(runDirectory)/\(ObjectListChanges.fileName(slot))"
+    }
 
     /// Divides the changes between the lists and the shared directory. Returns whether a file is now out of date.
     /// An entry beyond the limits of the format is left out.
@@ -86,7 +101,7 @@ struct ObjectListFiles {
             directory.slots[index].digest = try lists[slot.number]?.digest ?? write(slot, of: directory)
         }
         for slot in written where directory.slot(slot) == nil {
-            try SystemFile.remove(path(slot), durably: false)
+            for file in [path(slot), changesPath(slot)] { try SystemFile.remove(file, durably: false) }
             written.remove(slot)
         }
     }
@@ -102,6 +117,8 @@ struct ObjectListFiles {
         // The first 24 bytes include the checksum of the rest.
         let header = ObjectListHeader(
             digest: FNV1a.hash(body[0].prefix(24)), applied: Directory.applied(in: directory.epoch))
+        lists[slot.number]?.recent.complete(header, endpoints: holders.map(\.name))
+        try SystemFile.replace(changesPath(slot.number), with: lists[slot.number]?.recent.encoded ?? [])
         try SystemFile.replace(path(slot.number), with: [header.encoded] + body)
         lists[slot.number]?.digest = header.digest
         written.insert(slot.number)

@@ -39,6 +39,9 @@ extension DataService {
     func listObjects(page: UInt32, for client: DataClient) throws(DataRefusal) -> OperationReply.Body {
         // A node asks only to find out whether this token host supports partitions.
         guard !client.isNode(among: nodes) else { return .none }
+        if let index = ObjectListChanges.index(requestedBy: page) {
+            return .bytes(policy?.objectChanges(of: client.partition, after: index, isPublic: false) ?? [])
+        }
         guard page == 0 else { return .bytes(client.page(Int(page), of: nil)) }
         guard let list = policy?.objectList(of: client.partition) else { throw DataRefusal(.deviceError) }
         return .bytes(client.page(0, of: list))
@@ -47,13 +50,16 @@ extension DataService {
     func listPublicObjects(of slot: SlotNumber, page: UInt32, for client: DataClient) throws(DataRefusal)
         -> OperationReply.Body
     {
+        let index: UInt64? = ObjectListChanges.index(requestedBy: page)
         guard let peer = client.identity(among: nodes), let policy,
-            let list = policy.publicObjectList(of: slot)
+            let list = index.map({ policy.objectChanges(of: slot, after: $0, isPublic: true) })
+                ?? policy.publicObjectList(of: slot)
         else { throw DataRefusal(.deviceError) }
         // The provider keeps the result for as long as the list's digest holds, so the users must not be older than
         // the list. The node writes them first.
         _ = policy.reload()
         let isMember = policy.access.users.contains { $0.isBound(to: peer, in: slot) }
+        guard index == nil else { return .bytes(isMember ? list : []) }
         let visible = list.prefix(isMember ? list.count : ObjectListHeader.bytes)
         let size = ObjectListHeader.pageBytes
         return .bytes(Array(visible.dropFirst(Int(page) * size).prefix(size)))

@@ -25,7 +25,7 @@ final class KeyPolicyFile: Sendable {
     private let lists = Mutex<[SlotNumber: (fingerprint: [UInt64]?, bytes: [UInt8])]>([:])
     /// Each is valid while its header is that of the partition's object list.
     private let publicLists = Mutex<[SlotNumber: [UInt8]]>([:])
-    private let reloading = Mutex(())
+    private let reloading: Mutex<KeyPolicyDecoder> = Mutex(KeyPolicyDecoder())
     private let nextRefresh = Atomic<Int64>(.min)
     private let required = Atomic<UInt64>(0)
     private let loaded = Atomic<UInt64>(0)
@@ -55,9 +55,18 @@ final class KeyPolicyFile: Sendable {
         return state.withLock { $0.access }
     }
 
+    private var directory: Substring { path[...(path.lastIndex(of: "/") ?? path.startIndex)] }
+
+    /// The encoded changes to a partition's object list after a log index; empty if they are not known.
+    func objectChanges(of slot: SlotNumber, after index: UInt64, isPublic: Bool) -> [UInt8] {
+        let file: String = directory + ObjectListChanges.fileName(slot)
+        let recent: ObjectListChanges? = try? ObjectListChanges(
+            decoding: SystemFile.read(file, bound: ObjectListHeader.pageBytes))
+        return recent?.changes(after: index, isPublic: isPublic)?.encoded ?? []
+    }
+
     /// The object list of a partition, which the node writes next to the policy.
     func objectList(of slot: SlotNumber) -> [UInt8]? {
-        let directory = path[...(path.lastIndex(of: "/") ?? path.startIndex)]
         let file = directory + ObjectListHeader.fileName(slot)
         let fingerprint = SystemFile.fingerprint(String(file))
         return lists.withLock { lists in
@@ -101,11 +110,11 @@ final class KeyPolicyFile: Sendable {
     /// Reads the file if it has changed. Other threads keep using the previous policy meanwhile.
     func reload() -> KeyPolicy {
         nextRefresh.store(RingClock.now() + Self.refreshNanoseconds, ordering: .relaxed)
-        reloading.withLock { _ in
+        reloading.withLock { decoder in
             let fingerprint = SystemFile.fingerprint(path)
             guard state.withLock({ $0.fingerprint != fingerprint }),
-                let policy = try? KeyPolicy(
-                    decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes)),
+                let policy = try? decoder.decode(
+                    SystemFile.read(path, bound: DirectoryLimits.fileBytes)),
                 let access = try? ApplicationAccess(decoding: policy.access)
             else { return }
             state.withLock { $0 = State(policy: policy, access: access, fingerprint: fingerprint) }

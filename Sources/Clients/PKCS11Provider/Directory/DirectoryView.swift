@@ -47,11 +47,10 @@ final class DirectoryView: Sendable {
     /// The numbers of the keys whose results are compared.
     let masterKeys: Set<UInt64>
     let layouts: MechanismLayouts
-    private let byNumber: [UInt64: Int]
-    /// Where each key has a verified replica, in the order of the keys.
-    private let holders: [EndpointSet]
-    private let byLabel: [[UInt8]: [Int]]
-    private let byIdentifier: [[UInt8]: [Int]]
+    /// The keys' numbers in ascending order, with their positions.
+    private let numbers: [(number: UInt64, position: Int)]
+    private let byLabel: AttributeIndex
+    private let byIdentifier: AttributeIndex
     private let mechanisms: [UInt64: MechanismDescription]
 
     init(
@@ -65,22 +64,11 @@ final class DirectoryView: Sendable {
         self.routes = routes
         router = table.router
         usable = table.inService
-        var byNumber: [UInt64: Int] = [:]
-        var holders: [EndpointSet] = []
-        holders.reserveCapacity(directory.keys.count)
-        var byLabel: [[UInt8]: [Int]] = [:]
-        var byIdentifier: [[UInt8]: [Int]] = [:]
-        for (index, key) in directory.keys.enumerated() {
-            byNumber[key.number] = index
-            holders.append(table.routes(to: key))
-            byLabel[key.labelBytes, default: []].append(index)
-            byIdentifier[key.identifier, default: []].append(index)
-        }
-        masterKeys = Set(directory.keys.lazy.filter { $0.isMasterKey }.map { $0.number })
-        self.byNumber = byNumber
-        self.holders = holders
-        self.byLabel = byLabel
-        self.byIdentifier = byIdentifier
+        let keys: [Directory.Key] = directory.keys
+        numbers = keys.indices.map { (keys[$0].number, $0) }.sorted { $0.0 < $1.0 }
+        masterKeys = Set(keys.lazy.filter { $0.isMasterKey }.map { $0.number })
+        byLabel = AttributeIndex(.label, of: keys)
+        byIdentifier = AttributeIndex(.identifier, of: keys)
         var mechanisms: [UInt64: MechanismDescription] = [:]
         for mechanism in directory.allMechanisms where mechanisms[mechanism.type] == nil {
             mechanisms[mechanism.type] = mechanism
@@ -89,16 +77,27 @@ final class DirectoryView: Sendable {
         layouts = MechanismLayouts(directory)
     }
 
-    func key(number: UInt64) -> Directory.Key? { byNumber[number].map { directory.keys[$0] } }
-    func positions(label: [UInt8]) -> [Int] { byLabel[label] ?? [] }
-    func positions(identifier: [UInt8]) -> [Int] { byIdentifier[identifier] ?? [] }
+    private func position(of number: UInt64) -> Int? {
+        var (low, high): (Int, Int) = (0, numbers.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if numbers[middle].number < number { low = middle + 1 } else { high = middle }
+        }
+        return low < numbers.count && numbers[low].number == number ? numbers[low].position : nil
+    }
+
+    func key(number: UInt64) -> Directory.Key? { position(of: number).map { directory.keys[$0] } }
+    func positions(label: [UInt8]) -> [Int] { byLabel.positions(of: label) }
+    func positions(identifier: [UInt8]) -> [Int] { byIdentifier.positions(of: identifier) }
     func mechanism(_ type: UInt64) -> MechanismDescription? { mechanisms[type] }
 
     /// The endpoints that list a mechanism.
     func endpoints(with mechanism: UInt64) -> EndpointSet { table.routes(listing: mechanism) }
 
     /// The endpoints with a verified replica of a key.
-    func holders(of number: UInt64) -> EndpointSet { byNumber[number].map { holders[$0] } ?? EndpointSet() }
+    func holders(of number: UInt64) -> EndpointSet {
+        position(of: number).map { table.routes(to: directory.keys[$0]) } ?? EndpointSet()
+    }
 
     /// What a token key is called on an endpoint; nil when no verified replica stands there.
     func reference(to number: UInt64, on endpoint: Int) -> ObjectReference? {
@@ -167,6 +166,10 @@ final class DirectoryKeeper: Sendable {
     var knownView: DirectoryView? { state.withLockIfAvailable { $0.view } ?? nil }
 
     var hasObjectList: Bool { state.withLock { $0.objects != nil } }
+
+    func objectList(isPublic: Bool) -> ObjectList? {
+        state.withLock { isPublic ? $0.publicObjects : $0.objects }
+    }
 
     /// Uses a list from now on, unless it is older than the one in use.
     func install(_ list: ObjectList, isPublic: Bool, isCurrent: Bool) {

@@ -4,14 +4,25 @@ internal import Failover
 internal import OperationWire
 internal import Synchronization
 
-// Reads a partition's objects from a token host whenever the directory announces a new digest for them. A search waits
-// for the current list. Other calls use the previous one while one thread fetches it. Without a login, the
-// list has only public objects, and only if the client's certificate or local account belongs to the partition.
+// Reads a partition's objects, or the changes to them, from a token host whenever the directory announces a new digest.
+// A search waits for the current list. Other calls use the previous one while one thread fetches it. Without a login,
+// the list has only public objects, and only if the client's certificate or local account belongs to the partition.
 
 struct ObjectList {
     var header: ObjectListHeader
     /// Nil if the client does not belong to the partition.
     var content: Directory?
+    /// That of `ObjectListChanges`; nil until the first changes are applied.
+    var checksum: UInt64?
+
+    /// Nil if the changes do not lead from this list to their node's.
+    func applying(_ changes: ObjectListChanges) -> ObjectList? {
+        guard let content,
+            let result = changes.applied(
+                to: content, checksum: checksum ?? ObjectListChanges.checksum(of: content))
+        else { return nil }
+        return ObjectList(header: changes.header, content: result.list, checksum: result.checksum)
+    }
 }
 
 /// What a view knows of its slot's objects.
@@ -78,8 +89,9 @@ extension Library {
     /// Asks token hosts until one has the current list. That of a node that is behind is used meanwhile.
     private func fetchObjects(_ view: DirectoryView) throws(Refusal) -> Bool {
         var call: ProviderCall = ProviderCall(view: view)
+        let isPublic: Bool = !mayUsePrivate(in: view)
         var plan: ObjectListPlan = ObjectListPlan(
-            library: self, view: view, isPublic: !mayUsePrivate(in: view))
+            library: self, view: view, isPublic: isPublic, known: directories.objectList(isPublic: isPublic))
         do throws(CallError) {
             _ = try run(&call, &plan)
             return true
@@ -95,6 +107,9 @@ private struct ObjectListPlan: CallPlan {
     let library: Library
     let view: DirectoryView
     let isPublic: Bool
+    let known: ObjectList?
+    /// The routes that have no usable changes to `known`.
+    var sendsWholeList: EndpointSet = EndpointSet()
     /// What each route has sent before its request in flight.
     var pages: [Int: [UInt8]] = [:]
     /// The routes whose last request has not succeeded, so that they begin again.
@@ -105,10 +120,16 @@ private struct ObjectListPlan: CallPlan {
         (.listObjects(page: 0), [])
     }
 
+    private func changesPage(on route: Int) -> UInt32? {
+        guard let known, known.content != nil, !sendsWholeList.contains(route) else { return nil }
+        return ObjectListChanges.page(after: known.header.applied)
+    }
+
     mutating func request(on route: Int, with keys: [ObjectReference], at now: Instant) -> Operation {
         if uncertain.contains(route) { pages[route] = nil }
         uncertain.insert(route)
-        let page: UInt32 = UInt32((pages[route]?.count ?? 0) / ObjectListHeader.pageBytes)
+        let page: UInt32 =
+            changesPage(on: route) ?? UInt32((pages[route]?.count ?? 0) / ObjectListHeader.pageBytes)
         return isPublic ? .listPublicObjects(slot: library.slot, page: page) : .listObjects(page: page)
     }
 
@@ -121,6 +142,7 @@ private struct ObjectListPlan: CallPlan {
         }
         bytes += page
         uncertain.remove(route)
+        if changesPage(on: route) != nil { return progress(afterChanges: page, on: route) }
         guard page.count != ObjectListHeader.pageBytes else {
             let known: Int = mostBytes[route] ?? 0
             (pages[route], mostBytes[route]) = (bytes, max(known, bytes.count))
@@ -130,10 +152,28 @@ private struct ObjectListPlan: CallPlan {
         guard let header = try? ObjectListHeader(of: bytes),
             content != nil || isPublic && bytes.count == ObjectListHeader.bytes
         else { throw CallError(.deviceError) }
-        let isCurrent: Bool = header.isCurrent(for: library.slot, in: view.directory)
-        library.directories.install(
-            ObjectList(header: header, content: content), isPublic: isPublic, isCurrent: isCurrent)
-        if isCurrent { return .result(nil) }
+        return install(ObjectList(header: header, content: content), from: route)
+    }
+
+    private mutating func progress(afterChanges page: [UInt8], on route: Int) -> AttemptProgress {
+        if let known, let changes = try? ObjectListChanges(decoding: page) {
+            if let list = known.applying(changes) { return install(list, from: route) }
+            let isBehind: Bool =
+                changes.header.applied < known.header.applied
+                && !changes.header.isCurrent(for: library.slot, in: view.directory)
+            if isBehind { return otherNodes(than: route) }
+        }
+        sendsWholeList.insert(route)
+        return .advanced(isNew: true, usedHSM: false)
+    }
+
+    private func install(_ list: ObjectList, from route: Int) -> AttemptProgress {
+        let isCurrent: Bool = list.header.isCurrent(for: library.slot, in: view.directory)
+        library.directories.install(list, isPublic: isPublic, isCurrent: isCurrent)
+        return isCurrent ? .result(nil) : otherNodes(than: route)
+    }
+
+    private func otherNodes(than route: Int) -> AttemptProgress {
         // All token hosts of a node read the same file, and a node without a working one is not worth waiting for.
         let others: EndpointSet = view.router.healthy(among: view.usable).subset {
             view.table.routes[$0].name.node != view.table.routes[route].name.node

@@ -37,8 +37,14 @@ extension Directory.Key {
     var isKey: Bool { (CKO.PUBLIC_KEY...CKO.SECRET_KEY).contains(objectClass) }
 
     /// CKA_LABEL, which need not be text: then it stands among the further attributes.
-    var labelBytes: [UInt8] {
-        attributes.first { $0.type == UInt64(CKA_LABEL) }?.value ?? Array(label.utf8)
+    /// A label that is not text.
+    private var binaryLabel: [UInt8]? { attributes.first { $0.type == UInt64(CKA_LABEL) }?.value }
+
+    var labelBytes: [UInt8] { binaryLabel ?? Array(label.utf8) }
+
+    /// Unlike `labelBytes`, this allocates no memory.
+    func hasLabel(_ bytes: [UInt8]) -> Bool {
+        binaryLabel.map { $0 == bytes } ?? label.utf8.elementsEqual(bytes)
     }
 
     func answer(_ type: UInt64) -> AttributeAnswer {

@@ -90,6 +90,19 @@ import TokenHostLink
             for slot in 2...3 {
                 try Data(header + list).write(to: URL(filePath: host.endpoint.folder + "/objects-\(slot)"))
             }
+            var recent = ObjectListChanges()
+            recent.complete(ObjectListHeader(digest: 6, applied: 8), endpoints: [])
+            for object in objects {
+                let isPrivate = object.flags.contains(.isPrivate)
+                recent.record(
+                    object.number, from: nil,
+                    to: .init(try object.encoded(endpointCount: 0), isPrivate: isPrivate))
+            }
+            recent.complete(try ObjectListHeader(of: header), endpoints: [])
+            try Data(recent.encoded).write(
+                to: URL(filePath: host.endpoint.folder + "/" + ObjectListChanges.fileName(2)))
+            let changes = OperationWire.Operation.listPublicObjects(
+                slot: 2, page: try #require(ObjectListChanges.page(after: 8)))
             // This process is the token host's node, and relays for a local application.
             let application = try host.connect(as: nil)
             application.client.note(
@@ -98,10 +111,12 @@ import TokenHostLink
             for account in [nil, "\(geteuid() == 33 ? 34 : geteuid())", "www"] as [String?] {
                 try publish(to: host) { $0.users[0].localAccount = account }
                 #expect(try application.bytes(request) == header)
+                #expect(try application.bytes(changes).isEmpty)
             }
             try publish(to: host) { $0.users[0].localAccount = "www-data" }
             let received = try application.bytes(request)
             #expect(try Directory(decoding: Array(received.dropFirst(header.count))).keys == [objects[0]])
+            #expect(try application.bytes(changes) == recent.changes(after: 8, isPublic: true)?.encoded)
             #expect(try application.bytes(.listPublicObjects(slot: 3, page: 0)) == header)
             try publish(to: host) {
                 $0.users[0].localAccount = "www-data"

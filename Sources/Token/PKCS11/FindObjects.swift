@@ -17,9 +17,12 @@ extension Session {
     /// An object can be replaced between the search and the reading of its identity. The search is then repeated,
     /// because a missing result would mean that there is no such key. Labels are left to the caller to compare: some
     /// HSMs decorate them.
-    /// - Parameter identity: Reads the attributes that tell the objects apart.
+    /// - Parameters:
+    ///   - readsOwnObjects: If false, an object that this process has created with the wanted CKA_ID is not read. Its
+    ///     handle then has no label, and is verified by the attributes of `template`.
+    ///   - identity: Reads the attributes that tell the objects apart.
     package mutating func findTokenObjects(
-        matching template: Template, limit: Int,
+        matching template: Template, limit: Int, readsOwnObjects: Bool = true,
         identity: (inout Session, ObjectHandle) throws(PKCS11Error) -> Template = {
             session, object throws(PKCS11Error) in
             try session.attributes(of: object, sized: Session.keyIdentity)
@@ -37,6 +40,10 @@ extension Session {
             let found = try findObjects(matching: template, limit: limit)
             var matching: [ObjectHandle] = []
             for object in found {
+                if !readsOwnObjects, let own = registry.created(object.rawValue, as: expected) {
+                    matching.append(own)
+                    continue
+                }
                 do {
                     let values = try identity(&self, object)
                     guard values.includes(expected) else { continue }

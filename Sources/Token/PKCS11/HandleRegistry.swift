@@ -145,6 +145,14 @@ package final class HandleRegistry: Sendable {
         return ObjectHandle(handle, identity: identity, record: record)
     }
 
+    /// The handle of a token object that this process has created with the CKA_ID of `identity`, and not read since.
+    func created(_ handle: CK_OBJECT_HANDLE, as identity: Template) -> ObjectHandle? {
+        guard let known = state.withLock({ $0.objects[handle] }), known.record.owner == nil,
+            known.record.isPresent, known.identity[.id] != nil, identity.includes(known.identity)
+        else { return nil }
+        return ObjectHandle(handle, identity: identity, record: known.record)
+    }
+
     func noteChange(of object: ObjectHandle) {
         guard verifiesObjects, object.record?.owner == nil else { return }
         state.withLock { $0.noteChange(object.rawValue) }

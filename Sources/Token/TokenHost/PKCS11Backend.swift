@@ -30,6 +30,7 @@ package final class PKCS11Backend: EndpointBackend {
     /// The folder that lists the session objects which the token has stored.
     private let journal: String
     private let cleanup: LeftoverCleanup = LeftoverCleanup()
+    private let wrappingKeyCleanup: SingleTask = SingleTask()
     private let staleModuleCheck: StaleModuleCheck
     // Never held during a call into the module: that call may not return.
     private let shared = Monitor<State>(State())
@@ -63,7 +64,15 @@ package final class PKCS11Backend: EndpointBackend {
     }
 
     package func isPresent(_ token: TokenDescription) -> Bool {
-        if let open = dataToken() { cleanup.start(on: open) }
+        if let open = dataToken() {
+            cleanup.start(on: open)
+            if let keys = (try? anchor())?.cache.sharedWrappingKeys, keys.hasExpiredKeys {
+                wrappingKeyCleanup.start {
+                    try? keys.destroyExpiredKeys(on: open)
+                    return true
+                }
+            }
+        }
         return (try? anchor())?.operation.isPresent(serialNumber: token.serialNumber) == true
     }
 

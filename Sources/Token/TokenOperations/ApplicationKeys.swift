@@ -53,7 +53,10 @@ extension TokenOperator {
                 detail: "export: \(specification.label) is not extractable on this token; replicate it from "
                     + "an endpoint where it is extractable")
         }
-        return try export(key, specification.key, for: destination)
+        let isShared: Bool = destination.requiresWrapTest != true && sharesWrappingKeys
+        return try export(
+            key, secretBytes: specification.key.secretBytes, for: destination,
+            sharingAs: isShared ? specification.identity : nil)
     }
 
     /// An extractable object, wrapped as its kind needs it.
@@ -74,14 +77,19 @@ extension TokenOperator {
         return secretBytes.isMultiple(of: 8) && secretBytes >= 16 ? [.padded, .plain] : [.padded]
     }
 
-    func export(_ object: ObjectHandle, secretBytes bytes: Int?, for destination: TransportPublicKey) throws
+    func export(
+        _ object: ObjectHandle, secretBytes bytes: Int?, for destination: TransportPublicKey,
+        sharingAs identity: [UInt8]? = nil
+    ) throws
         -> WrappedKey
     {
         let ways = Self.wraps(secretBytes: bytes)
         let wouldGrow =
             try destination.needsExactLength == true && bytes?.isMultiple(of: 8) == false && !ways.isEmpty
             && appendsZerosWhenWrapping()
-        if !wouldGrow, let wrapped = try wrap(object, in: ways, for: destination) { return wrapped }
+        if !wouldGrow, let wrapped = try wrap(object, in: ways, for: destination, sharingAs: identity) {
+            return wrapped
+        }
         if let bytes, bytes <= Self.directWrapBytes { return try wrapDirectly(object, for: destination) }
         guard let wrapped = try wrap(object, in: [.cbc], for: destination) else {
             throw EndpointFailure(
@@ -103,7 +111,7 @@ extension TokenOperator {
         }
         let key = try create()
         // Another node's import may have come in between: leave one object (see ImportKey.swift).
-        guard try objects(specification, isExpected: false).count > 1 else { return false }
+        guard try objects(specification, isExpected: false, needsLabel: false).count > 1 else { return false }
         try session.destroyObject(key)
         guard try adoptObject(specification) != nil else {
             throw EndpointFailure(
@@ -127,15 +135,17 @@ extension TokenOperator {
     // MARK: Finding
 
     /// The token objects of the secret key or private half.
-    func objects(_ specification: ObjectSpecification, isExpected: Bool = true) throws -> [ObjectHandle] {
+    func objects(_ specification: ObjectSpecification, isExpected: Bool = true, needsLabel: Bool = true)
+        throws -> [ObjectHandle]
+    {
         try replicas(
             of: specification.identity, [specification.key.publicTemplateWasAsked ? .privateKey : .secretKey],
-            isExpected: isExpected)
+            isExpected: isExpected, needsLabel: needsLabel)
     }
 
     /// One of them: of several, one that may be wrapped.
     func existingObject(_ specification: ObjectSpecification) throws -> ObjectHandle {
-        let found = try objects(specification)
+        let found = try objects(specification, needsLabel: false)
         guard let first = found.first else {
             throw EndpointFailure(
                 .keyNotFound,
@@ -158,8 +168,11 @@ extension TokenOperator {
     }
 
     /// Reads a new object back. A token that ignored what it was told must not keep the key.
-    func confirmObject(_ key: ObjectHandle, _ specification: ObjectSpecification) throws {
-        let attributes = try session.attributes(of: key, ObjectLimits.described)
+    /// - Parameter read: `ObjectLimits.described`, if they have just been read.
+    func confirmObject(_ key: ObjectHandle, _ specification: ObjectSpecification, read: Template? = nil)
+        throws
+    {
+        let attributes = try read ?? session.attributes(of: key, ObjectLimits.described)
         guard attributes[.id] == specification.identity,
             attributes[.keyType] == (try specification.keyType()), attributes[.sensitive] == true,
             attributes[.extractable] == specification.isExtractable

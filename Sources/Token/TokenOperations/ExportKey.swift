@@ -1,7 +1,7 @@
 // The source's side of a replication. A fresh AES-256 key wraps the key, and the destination's RSA key wraps that one
 // (RSA-OAEP, RFC 8017 §7.1): two steps because a token need not offer both in one (CKM_RSA_AES_KEY_WRAP). Both helpers
-// are session objects and are destroyed before the answer leaves. Where the two tokens have no key wrap in common, a
-// secret key stands under the RSA key itself.
+// are session objects, and are destroyed before the answer leaves, except as SharedWrappingKeys.swift describes.
+// Where the two tokens have no key wrap in common, a secret key stands under the RSA key itself.
 //
 // OAEP uses SHA-256 where both tokens support it, and otherwise SHA-1, which is all that SoftHSM has.
 
@@ -29,19 +29,34 @@ extension TokenOperator {
 
     /// `key` under a fresh key, in the first of these ways that both tokens have, and that one for `destination`; nil
     /// when they have none in common.
+    /// - Parameter identity: That of `key`, if the wrapping key may be one of the `SharedWrappingKeys`.
     func wrap(
-        _ key: ObjectHandle, in ways: [KeyWrap], for destination: TransportPublicKey
+        _ key: ObjectHandle, in ways: [KeyWrap], for destination: TransportPublicKey,
+        sharingAs identity: [UInt8]? = nil
     ) throws -> WrappedKey? {
         guard let (way, mechanism) = try commonWrap(ways, with: destination) else { return nil }
         if mechanism.type == .rsaAESKeyWrap { return try wrapInOneStep(key, for: destination) }
-        let wrappingKey = try session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source)
-        return try withTemporary(wrappingKey) { wrappingKey in
+        func wrap(under wrappingKey: ObjectHandle, encrypted: [UInt8]? = nil) throws -> WrappedKey {
             let encryptedKey = try session.wrapKey(key, under: wrappingKey, using: mechanism)
             return WrappedKey(
-                encryptedWrappingKey: try encrypt(wrappingKey, for: destination), encryptedKey: encryptedKey,
-                usesSHA256: try oaepHash(for: destination) == .sha256,
+                encryptedWrappingKey: try encrypted ?? encrypt(wrappingKey, for: destination),
+                encryptedKey: encryptedKey, usesSHA256: try oaepHash(for: destination) == .sha256,
                 mechanism: way == .plain ? nil : UInt64(mechanism.type.rawValue), wrap: way)
         }
+        let shared: SharedWrappingKeys = cache.sharedWrappingKeys
+        if let identity, let (kept, encrypted) = shared.outgoing(for: identity, to: destination),
+            let wrapped = try shared.using(kept, { try wrap(under: kept, encrypted: encrypted) })
+        {
+            shared.keep(kept, as: wrapped.encryptedWrappingKey, for: identity, to: destination)
+            return wrapped
+        }
+        let wrappingKey = try session.generateKey(.aesKeyGeneration, template: WrappingKeyTemplate.source)
+        func isKept(_ wrapped: WrappedKey) -> Bool {
+            identity.map {
+                shared.keep(wrappingKey, as: wrapped.encryptedWrappingKey, for: $0, to: destination)
+            } ?? false
+        }
+        return try withTemporary(wrappingKey, unless: isKept) { try wrap(under: $0) }
     }
 
     /// The token makes the one-time key itself.

@@ -77,11 +77,12 @@ extension TokenOperator {
         case .application(var specification):
             return try createReplica(of: replica.identity) { identifier in
                 specification.identity = identifier
-                let object = try unwrap(
+                let (object, read): (ObjectHandle, Template?) = try unwrap(
                     wrapped, template: try template(of: specification),
                     secretBytes: specification.key.secretBytes,
-                    publicHalf: specification.key.publicAttributes)
-                try confirmObject(object, specification)
+                    publicHalf: specification.key.publicAttributes, reading: ObjectLimits.described,
+                    isShared: sharesWrappingKeys)
+                try confirmObject(object, specification, read: read)
                 return object
             }
         }
@@ -92,22 +93,35 @@ extension TokenOperator {
     func unwrap(
         _ wrapped: WrappedKey, template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute] = []
     ) throws -> ObjectHandle {
-        let key = try TemplateForms.create(template, keepsLock: template[.token] != true) {
-            try open(wrapped, UnwrapForms($0[0], secretBytes: secretBytes, publicHalf: publicHalf))
+        try unwrap(
+            wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf,
+            reading: Self.guarding,
+            isShared: false
+        ).key
+    }
+
+    /// Also returns the attributes of these types, which include `guarding`, unless the key had to be changed.
+    private func unwrap(
+        _ wrapped: WrappedKey, template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute],
+        reading types: [AttributeType], isShared: Bool
+    ) throws -> (key: ObjectHandle, attributes: Template?) {
+        func create(_ templates: [Template]) throws -> ObjectHandle {
+            let forms: UnwrapForms = UnwrapForms(
+                templates[0], secretBytes: secretBytes, publicHalf: publicHalf)
+            return try open(wrapped, forms, isShared: isShared)
         }
-        let found = try session.attributes(of: key, Self.guarding)
+        let key = try TemplateForms.create(template, keepsLock: template[.token] != true) { try create($0) }
+        let found = try session.attributes(of: key, types)
         let isReadable = template[.sensitive] == true && found[.sensitive] != true
         guard isReadable || (template[.extractable] == false && found[.extractable] != false) else {
-            return key
+            return (key, found)
         }
         // opencryptoki takes every key in as readable and extractable, and can be told better afterwards, as long as
         // the object may be modified.
         try session.destroyObject(key)
         var changeable = template
         changeable[.modifiable] = nil
-        let again = try TemplateForms.create(changeable) {
-            try open(wrapped, UnwrapForms($0[0], secretBytes: secretBytes, publicHalf: publicHalf))
-        }
+        let again = try TemplateForms.create(changeable) { try create($0) }
         do {
             try session.setAttributes(
                 Template {
@@ -115,11 +129,11 @@ extension TokenOperator {
                     if template[.extractable] == false { $0[.extractable] = false }
                 }, of: again)
             // The cluster enforces the lock of a token key. That of a session key can now be set only in a copy.
-            guard template[.modifiable] == false, template[.token] != true else { return again }
+            guard template[.modifiable] == false, template[.token] != true else { return (again, nil) }
             let locked: ObjectHandle = try session.copyObject(
                 again, changing: Template { $0[.modifiable] = false })
             try? session.destroyObject(again)
-            return locked
+            return (locked, nil)
         } catch {
             try? session.destroyObject(again)
             throw error
@@ -130,7 +144,7 @@ extension TokenOperator {
         [AttributeKey<Bool>.sensitive.type, AttributeKey<Bool>.extractable.type]
     }
 
-    private func open(_ wrapped: WrappedKey, _ forms: UnwrapForms) throws -> ObjectHandle {
+    private func open(_ wrapped: WrappedKey, _ forms: UnwrapForms, isShared: Bool) throws -> ObjectHandle {
         if let label = wrapped.foreignKeyLabel, let wrapping = wrapped.foreignWrapping {
             return try unwrapForeign(wrapped.encryptedKey, withKey: label, wrapping, forms)
         }
@@ -147,10 +161,7 @@ extension TokenOperator {
                 wrapped.encryptedWrappingKey + wrapped.encryptedKey, "key", using: .rsaAESKeyWrap(hash: hash),
                 forms)
         }
-        let wrappingKey = try unwrapForToken(
-            wrapped.encryptedWrappingKey, "one-time key", using: .rsaOAEP(hash: hash),
-            UnwrapForms(WrappingKeyTemplate.destination, secretBytes: KeyAlgorithm.aes256.keyBytes))
-        return try withTemporary(wrappingKey) { wrappingKey in
+        func unwrap(with wrappingKey: ObjectHandle) throws -> ObjectHandle {
             do throws(PKCS11Error) {
                 return try forms.unwrap { template throws(PKCS11Error) in
                     try session.unwrapKey(
@@ -160,6 +171,19 @@ extension TokenOperator {
                 throw try refusal(of: "key", error, isForThisToken: true)
             }
         }
+        let shared: SharedWrappingKeys = cache.sharedWrappingKeys
+        if isShared, let kept = shared.incoming(wrapped.encryptedWrappingKey),
+            let key = try shared.using(kept, { try unwrap(with: kept) })
+        {
+            return key
+        }
+        let wrappingKey = try unwrapForToken(
+            wrapped.encryptedWrappingKey, "one-time key", using: .rsaOAEP(hash: hash),
+            UnwrapForms(WrappingKeyTemplate.destination, secretBytes: KeyAlgorithm.aes256.keyBytes))
+        return try withTemporary(
+            wrappingKey,
+            unless: { _ in isShared && shared.keep(wrappingKey, received: wrapped.encryptedWrappingKey) },
+            unwrap(with:))
     }
 
     /// Unwraps what stands under this token's transport key.

@@ -6,12 +6,15 @@ import PKCS11
 
 extension TokenOperator {
     /// The token objects of a class with exactly this CKA_ID, at most `ObjectLimits.duplicates`.
-    func keys(_ objectClass: ObjectClass = .secretKey, identity: [UInt8]) throws -> [ObjectHandle] {
+    func keys(_ objectClass: ObjectClass = .secretKey, identity: [UInt8], needsLabel: Bool = true) throws
+        -> [ObjectHandle]
+    {
         let template = Template {
             $0[.objectClass] = objectClass
             $0[.id] = identity
         }
-        return try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates)
+        return try session.findTokenObjects(
+            matching: template, limit: ObjectLimits.duplicates, readsOwnObjects: needsLabel)
     }
 
     /// The secret key with this identity, which must be of `algorithm`. Nil when there is none.
@@ -59,9 +62,10 @@ extension TokenOperator {
     }
 
     /// Runs `body` with a session object and destroys the object afterwards, whatever happens.
-    func withTemporary<Result>(_ object: ObjectHandle, _ body: (ObjectHandle) throws -> Result) throws
-        -> Result
-    {
+    /// - Parameter isKept: True if something else has taken the object over after this result.
+    func withTemporary<Result>(
+        _ object: ObjectHandle, unless isKept: (Result) -> Bool, _ body: (ObjectHandle) throws -> Result
+    ) throws -> Result {
         let result: Result
         do {
             result = try body(object)
@@ -70,9 +74,18 @@ extension TokenOperator {
             try? session.destroyObject(object)
             throw error
         }
-        try session.destroyObject(object)
+        if !isKept(result) { try session.destroyObject(object) }
         return result
     }
+
+    func withTemporary<Result>(_ object: ObjectHandle, _ body: (ObjectHandle) throws -> Result) throws
+        -> Result
+    {
+        try withTemporary(object, unless: { _ in false }, body)
+    }
+
+    /// Whether a wrapping key may outlast its replication.
+    var sharesWrappingKeys: Bool { !session.registry.hidesSessionObjects && !session.registry.isFull }
 }
 
 /// Bounds on looking for objects.

@@ -51,12 +51,15 @@ extension Session {
 extension TokenOperator {
     /// The token objects of a key, under any of its CKA_IDs.
     /// - Parameter isExpected: If false, only alternatives that this token host has seen are searched for.
-    func replicas(of identity: [UInt8], _ classes: [ObjectClass] = [.secretKey], isExpected: Bool = true)
+    func replicas(
+        of identity: [UInt8], _ classes: [ObjectClass] = [.secretKey], isExpected: Bool = true,
+        needsLabel: Bool = true
+    )
         throws -> [ObjectHandle]
     {
         let known = cache.alternativeIdentifiers.withLock { $0[identity] } ?? []
         let alternatives = known.isEmpty && !isExpected ? [] : ReplicaIdentifier.alternatives(to: identity)
-        var found = try classes.flatMap { try keys($0, identity: identity) }
+        var found = try classes.flatMap { try keys($0, identity: identity, needsLabel: needsLabel) }
         for identifier in alternatives where known.contains(identifier) {
             found += try objects(withAlternative: identifier, classes)
         }

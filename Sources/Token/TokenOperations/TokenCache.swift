@@ -22,6 +22,7 @@ package final class TokenCache: Sendable {
     let wrapTrials: Mutex<[KeyWrap: WrapTrial]> = Mutex([:])
     /// The latest key for wrapping session keys. It ends when any session that has used it ends.
     let intermediateKey: Mutex<IntermediateKey?> = Mutex(nil)
+    package let sharedWrappingKeys: SharedWrappingKeys = SharedWrappingKeys()
     /// The token's description, for a new session on which C_GetTokenInfo fails. Every other new session replaces it.
     let tokenInfo = Mutex<TokenInfo?>(nil)
     /// Whether the token derives by encrypting data, per cipher. Cleared by `expireTrials`.

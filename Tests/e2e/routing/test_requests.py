@@ -10,6 +10,7 @@ import pytest
 from cryptography.hazmat.primitives import cmac
 from cryptography.hazmat.primitives.ciphers import algorithms
 
+from e2e.makes.tokens import session_objects
 from e2e.routing.costs import assert_within
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Buffer, Mechanism, Words
@@ -28,11 +29,11 @@ pytestmark = [pytest.mark.short, pytest.mark.cluster(nodes=1, vendors=dict.fromk
 
 
 def counted(cluster, action):
-    before = {name: len(cluster.calls(name)) for name in HSMS}
+    before = {name: len(cluster.calls(name)) for name in cluster.settings.vendors}
     action()
     # The provider does not wait for the destruction of session keys.
     time.sleep(0.1)
-    return Counter(call for name in HSMS for call in cluster.calls(name)[before[name] :] if call not in LOCAL)
+    return Counter(call for name in before for call in cluster.calls(name)[before[name] :] if call not in LOCAL)
 
 
 def master_key(cms):
@@ -100,6 +101,19 @@ def test_transactions_stay_within_their_requests(cluster):
     closed = sum(cluster.calls(name).count("C_CloseSession") for name in HSMS)
     card()
     wait_for("a closed session", lambda: sum(cluster.calls(name).count("C_CloseSession") for name in HSMS) > closed)
+
+
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys((*HSMS, "hsm-c"), ""))
+def test_a_series_of_token_keys_stays_within_its_requests(cluster):
+    def generate(count):
+        keys.extend(cms.generate(f"key {len(keys)}", ENCRYPT=True) for _ in range(count))
+
+    cms, keys = connect(cluster), []
+    generate(8)
+    assert_within({"key": 40}, lambda: {"key": counted(cluster, lambda: generate(12)).total() // 12})
+    assert len({cms.encrypt(key) for key in keys}) == len(keys)
+    names = cluster.settings.vendors
+    wait_for("the end of the wrapping keys", lambda: not any(session_objects(cluster, names).values()))
 
 
 def test_the_cards_of_a_batch_share_their_requests(cluster):

@@ -145,13 +145,13 @@ extension Catalog {
 
     private func isUnused(_ requestID: RequestID) -> Bool {
         !keyStores.values.contains { $0.requestID == requestID }
-            && !objects.values.contains { $0.requestID == requestID } && keyRequests[requestID] == nil
+            && objectIndex.numbers[requestID] == nil && keyRequests[requestID] == nil
     }
 
     private mutating func createObject(
         _ attributes: [ObjectAttribute], _ order: ObjectOrder, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
-        if let existing = objects.values.first(where: { $0.requestID == order.requestID }) {
+        if let existing = objectIndex.numbers[order.requestID].flatMap({ objects[$0] }) {
             return .object(existing)
         }
         guard isUnused(order.requestID) else { throw .requestConflict(order.requestID) }
@@ -171,7 +171,7 @@ extension Catalog {
 
     /// The key of which an application sees a half, or all, under this number.
     func shownKey(_ number: UInt64) -> (key: ManagedKey, isPublicHalf: Bool)? {
-        for key in keys.values where key.application != nil && !key.isInternal {
+        for key in [number, number &- 1].compactMap({ keyIndex.shownKeys[$0].flatMap { keys[$0] } }) {
             if key.number == number, key.isShown { return (key, false) }
             if key.publicNumber == number, key.isPublicHalfShown { return (key, true) }
         }
@@ -219,7 +219,8 @@ extension Catalog {
     mutating func destroyObject(
         _ number: UInt64, at time: Int64, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
-        if objects.removeValue(forKey: number) != nil {
+        if let object = objects.removeValue(forKey: number) {
+            objectIndex.replace(object, with: nil, row: nil)
             changes.append(Table.objects.deletion(of: "\(number)"))
             return .done
         }
@@ -255,7 +256,9 @@ extension Catalog {
     }
 
     mutating func store(_ record: ApplicationObject, _ changes: inout [RowChange]) {
-        objects[record.number] = record
-        changes.append(Table.objects.row(record))
+        let change: RowChange = Table.objects.row("\(record.number)", record)
+        objectIndex.replace(
+            objects.updateValue(record, forKey: record.number), with: record, row: change.value)
+        changes.append(change)
     }
 }

@@ -46,9 +46,14 @@ extension Catalog {
         static let nodes = RecordTable<NodeRecord>(
             name: "nodes", key: { $0.id.description }, records: { $0.nodes.valuesByKey },
             insert: { $0.nodes[$1.id] = $1 })
-        static let objects = RecordTable<ApplicationObject>(
-            name: "objects", key: { "\($0.number)" }, records: { $0.objectsInOrder },
-            insert: { $0.objects[$1.number] = $1 })
+        static let objects = RawTable(
+            name: "objects", snapshot: { $0.rows(of: $1.objects) },
+            insert: { catalog, key, value in
+                let record: ApplicationObject = try CBORDecoder.decode(ApplicationObject.self, from: value)
+                try InvalidRow.check(key, equals: "\(record.number)")
+                catalog.objectIndex.replace(
+                    catalog.objects.updateValue(record, forKey: record.number), with: record, row: value)
+            })
         static let credentialTypes = RecordTable<CredentialType>(
             name: "credentialTypes", key: { "\($0.number)" }, records: { $0.credentials.types },
             insert: { $0.loading.types.append($1) })

@@ -45,6 +45,7 @@ package struct Catalog: Hashable, Sendable {
     /// What is being read; empty once the catalog is complete.
     var loading = CredentialLoading()
     package internal(set) var keyIndex = KeyIndex()
+    package internal(set) var objectIndex: ObjectIndex = ObjectIndex()
     /// Operations by client request.
     var keyRequests: [RequestID: OperationID] = [:]
     /// The keys with work left: pending, or without a verified replica on some endpoint. Kept by whatever changes

@@ -4,33 +4,20 @@ import ClusterModel
 // from the key records and is not stored.
 
 package struct KeyIndex: Sendable {
-    /// Identifies a history of changes. It covers their content, so a catalog from a snapshot has other cursors.
-    package typealias Cursor = FNV1a
-
-    private static let journalLength = 1_024
-
-    package private(set) var cursor = Cursor()
-    /// The latest changes, each with the cursor before it.
-    private var journal: [(before: Cursor, key: OperationID)] = []
+    package private(set) var journal: ChangeJournal<OperationID> = ChangeJournal()
     private(set) var masterKeys: Set<OperationID> = []
     /// Application keys that have or had the label of a master key.
     private(set) var masterLabels: Set<OperationID> = []
     /// How many keys applications can see at least one half of.
     private(set) var shown = 0
+    /// Those keys by their numbers, except the cluster's own.
+    private(set) var shownKeys: [UInt64: OperationID] = [:]
     /// Counts the changes that have withdrawn access to a key, since this catalog was loaded.
     private(set) var restrictions: UInt64 = 0
     private(set) var occupancy: [SlotNumber: (keys: Int, objects: Int)] = [:]
 
-    /// The keys that have changed since `earlier`; nil if that is no longer known.
-    package func changes(since earlier: Cursor?) -> Set<OperationID>? {
-        guard earlier != cursor else { return [] }
-        return journal.lastIndex { $0.before == earlier }.map { Set(journal[$0...].map(\.key)) }
-    }
-
     mutating func replace(_ old: ManagedKey?, with new: ManagedKey, row: [UInt8]) {
-        if journal.count == 2 * Self.journalLength { journal.removeFirst(Self.journalLength) }
-        journal.append((cursor, new.operation))
-        cursor.add(row)
+        journal.record(new.operation, content: row)
         if let old { count(old, by: -1) }
         if old?.isReduced(in: new) == true { restrictions += 1 }
         count(new, by: 1)
@@ -46,7 +33,12 @@ package struct KeyIndex: Sendable {
     }
 
     private mutating func count(_ key: ManagedKey, by change: Int) {
-        if key.isShown || key.isPublicHalfShown { shown += change }
+        if key.isShown || key.isPublicHalfShown {
+            shown += change
+            if key.application != nil, !key.isInternal {
+                shownKeys[key.number] = change > 0 ? key.operation : nil
+            }
+        }
         if key.occupiesQuota {
             occupancy[key.partition, default: (0, 0)].keys += change
         } else if key.isPublicHalfShown {

@@ -22,7 +22,7 @@ extension ApplicationAccess {
         rejectsOlderProviders = registry.publicDirectory == false
         if configuration.keyProtection.restrictsMasterKeys { masterKeyUsers = configuration.revealers }
         // Copies of a value can be forged, so the oldest object counts.
-        let moved = catalog.objects.values.filter { $0.owner?.firstPartition != nil }
+        let moved = catalog.objectIndex.moved.compactMap { catalog.objects[$0] }
         for object in moved.sorted(by: { $0.number > $1.number }) {
             guard let sealed = object.attributes.value(CKA.sealedValue) else { continue }
             movedData[Self.name(ofSealed: sealed)] = object.owner

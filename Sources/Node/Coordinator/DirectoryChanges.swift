@@ -3,7 +3,7 @@ import KeyCatalog
 import OperationWire
 
 // Finds the directory entries that have changed, so that the cost of publishing a key does not include building the
-// entries of all others. No reference to the catalog's key table is kept, because the next change would copy it.
+// entries of all others. No reference to the catalog's tables is kept, because the next change would copy them.
 
 /// A change of the directory's entries.
 struct DirectoryChanges: Sendable {
@@ -16,13 +16,12 @@ struct DirectoryChanges: Sendable {
 }
 
 struct DirectoryTracker {
-    private var cursor: KeyIndex.Cursor?
+    private var cursors: (keys: FNV1a, objects: FNV1a)?
     private var endpoints: [String] = []
     private var positions: [EndpointName: UInt32] = [:]
     private var partitions: PartitionRegistry?
     /// The HSMs with the cluster's key wrap padding. Empty unless another HSM pads differently.
     private var usualPadding: [EndpointName: EndpointProfile] = [:]
-    private var objects: [UInt64: ApplicationObject] = [:]
     /// The key that each entry belongs to. A failed key can have the number of another.
     private var owners: [UInt64: OperationID] = [:]
 
@@ -37,10 +36,11 @@ struct DirectoryTracker {
         let usual: [EndpointName] = padding.others.isEmpty ? [] : padding.serving
         let profiles: [EndpointName: EndpointProfile] = Dictionary(
             uniqueKeysWithValues: usual.map { ($0, catalog.profile(of: $0)) })
+        let changedObjects: Set<UInt64>? = catalog.objectIndex.journal.changes(since: cursors?.objects)
         let changed =
             names == endpoints && positions == self.positions && partitions == catalog.partitions
-                && profiles == usualPadding
-            ? catalog.keyIndex.changes(since: cursor) : nil
+                && profiles == usualPadding && changedObjects != nil
+            ? catalog.keyIndex.journal.changes(since: cursors?.keys) : nil
         if changed == nil { self = DirectoryTracker() }
         var changes = DirectoryChanges(isComplete: changed == nil)
         for key in changed.map(catalog.keysInOrder(among:)) ?? catalog.keysInOrder {
@@ -64,17 +64,11 @@ struct DirectoryTracker {
                 changes.entries[entry.number] = entry
             }
         }
-        if objects != catalog.objects {
-            for number in objects.keys where catalog.objects[number] == nil {
-                changes.entries[number] = .some(nil)
-            }
-            for (number, object) in catalog.objects where objects[number] != object {
-                changes.entries[number] = DirectoryPublisher.object(object)
-            }
+        for number in (changes.isComplete ? nil : changedObjects) ?? Set(catalog.objects.keys) {
+            changes.entries[number] = .some(catalog.objects[number].map(DirectoryPublisher.object))
         }
-        (cursor, self.positions, partitions, objects) = (
-            catalog.keyIndex.cursor, positions, catalog.partitions, catalog.objects
-        )
+        cursors = (catalog.keyIndex.journal.cursor, catalog.objectIndex.journal.cursor)
+        (self.positions, partitions) = (positions, catalog.partitions)
         (endpoints, usualPadding) = (names, profiles)
         return changes
     }

@@ -21,8 +21,8 @@ final class DirectoryPublisher: @unchecked Sendable {
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
     private struct Inputs: Equatable {
-        var keys: KeyIndex.Cursor
-        var objects: [UInt64: ApplicationObject]
+        var keys: FNV1a
+        var objects: FNV1a
         var endpoints: [EndpointName: EndpointRecord]
         var served: [ServedEndpoint]
         var mechanisms: [[MechanismDescription]?]
@@ -34,7 +34,8 @@ final class DirectoryPublisher: @unchecked Sendable {
 
         init(_ node: Node) {
             (keys, objects, endpoints) = (
-                node.catalog.keyIndex.cursor, node.catalog.objects, node.catalog.endpoints
+                node.catalog.keyIndex.journal.cursor, node.catalog.objectIndex.journal.cursor,
+                node.catalog.endpoints
             )
             served = node.servedEndpoints
             mechanisms = node.allEndpointNames.map { node.mechanisms(of: $0) }

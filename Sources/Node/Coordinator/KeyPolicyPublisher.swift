@@ -15,7 +15,7 @@ import WireFormat
 /// Writes the key policy for this node's token hosts whenever keys or endpoints change.
 final class KeyPolicyPublisher: Sendable {
     private struct Inputs: Equatable {
-        var keys: KeyIndex.Cursor
+        var keys: FNV1a
         var endpoints: [EndpointName: EndpointRecord]
         var partitions: PartitionRegistry
         var declaredMechanisms: [VendorMechanism]
@@ -65,7 +65,7 @@ final class KeyPolicyPublisher: Sendable {
     func consider(_ node: Node, mayBeBehind: Bool) {
         let applied = node.appliedIndex.rawValue
         let current = Inputs(
-            keys: node.catalog.keyIndex.cursor, endpoints: node.catalog.endpoints,
+            keys: node.catalog.keyIndex.journal.cursor, endpoints: node.catalog.endpoints,
             partitions: node.catalog.partitions, declaredMechanisms: node.catalog.declaredMechanisms,
             isCatchingUp: mayBeBehind && applied < previous.appliedIndex,
             withdrawal: node.withdrawals.applied)
@@ -96,7 +96,7 @@ final class KeyPolicyPublisher: Sendable {
         let isContinuation =
             hadAccess != policy.access.isEmpty && former?.isCatchingUp == false
             && former?.partitions == current.partitions
-        let changed = isContinuation ? catalog.keyIndex.changes(since: former?.keys) : nil
+        let changed = isContinuation ? catalog.keyIndex.journal.changes(since: former?.keys) : nil
         let keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
         queue.async { [self, policy] in
             // The index on file must show every withdrawal, even one that changes no rule.

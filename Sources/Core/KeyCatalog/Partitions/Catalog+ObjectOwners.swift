@@ -28,7 +28,7 @@ extension Catalog {
     /// The application keys and the other objects in a partition.
     package func occupancy(of slot: SlotNumber) -> (keys: Int, objects: Int) {
         var used = keyIndex.occupancy[slot] ?? (0, 0)
-        used.objects += objects.values.count { $0.partition == slot }
+        used.objects += objectIndex.occupancy[slot] ?? 0
         return used
     }
 

@@ -8,7 +8,7 @@ import Testing
     private let registries = ["credentials", "access", "recovery"]
     /// Properties that are rebuilt from the tables, or are not part of the replicated state.
     private let unstored = [
-        "planted", "loading", "keyIndex", "keyRequests", "unfinishedKeys", "pendingOperations",
+        "planted", "loading", "keyIndex", "objectIndex", "keyRequests", "unfinishedKeys", "pendingOperations",
         "unsettledOrphans", "typeNumbers", "bindingNumbers", "owners", "deleted", "cause",
     ]
     /// The tables that are not named after their properties.

@@ -118,7 +118,7 @@ struct ObjectListFiles {
         let header = ObjectListHeader(
             digest: FNV1a.hash(body[0].prefix(24)), applied: Directory.applied(in: directory.epoch))
         lists[slot.number]?.recent.complete(header, endpoints: holders.map(\.name))
-        try SystemFile.replace(changesPath(slot.number), with: lists[slot.number]?.recent.encoded ?? [])
+        try SystemFile.replace(changesPath(slot.number), with: [lists[slot.number]?.recent.encoded ?? []])
         try SystemFile.replace(path(slot.number), with: [header.encoded] + body)
         lists[slot.number]?.digest = header.digest
         written.insert(slot.number)

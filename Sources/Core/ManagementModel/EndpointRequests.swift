@@ -121,7 +121,7 @@ package struct EndpointCheck: Hashable, Sendable, Codable {
     package var latencyMicroseconds: Int64?
     package var keyTypes: [KeyTypeReport]?
     package var hsm: QualificationReport?
-    /// Set while the trials of key types are still running.
+    /// Set while the trials are still running.
     package var progress: String?
 
     /// Puts a check together; it passed when no step and no key failed.

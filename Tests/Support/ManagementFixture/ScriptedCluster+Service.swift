@@ -36,7 +36,7 @@ extension ScriptedCluster {
         service.handle(API.listEndpoints) { [self] _ in try await endpoints() }
         service.handle(API.addEndpoint) { [self] in try await addEndpoint($0.body, requestID: $0.id) }
         service.handle(API.tryEndpoint) { [self] in try await tryEndpoint($0.body, requestID: $0.id) }
-        service.handle(API.checkEndpoint) { [self] in try await checkEndpoint($0.parameters) }
+        service.handle(API.checkEndpoint) { [self] in try await checkEndpoint($0.parameters.name) }
         service.handle(API.qualifyEndpoint) { [self] in
             try await qualifyEndpoint($0.parameters.name, requestID: $0.id)
         }

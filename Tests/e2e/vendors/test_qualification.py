@@ -125,6 +125,42 @@ def test_distant_import_only_hsm_before_it_is_added(cluster):
         assert token.module.find(token.handle) == [], "objects left behind"
 
 
+def outcomes(report):
+    return {step["name"]: step["outcome"] for step in report["steps"]}
+
+
+# Together, these calls make the trials of the policy outlast a request, although none of them counts as hung.
+SLOW_CALLS = ["C_CopyObject delay=10500 once", "C_GenerateRandom delay=10500 once"]
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        pytest.param(SLOW_CALLS, id="slow", marks=pytest.mark.short),
+        pytest.param(["distance 100"], id="distant", marks=pytest.mark.long),
+    ],
+)
+@pytest.mark.cluster(vendors=TWO | {"hsm-c": ""}, nodes=1, change=without_last_endpoint)
+def test_checks_wait_for_trials_that_outlast_a_request(cluster, rules):
+    for name in (*TWO, "hsm-c"):
+        cluster.order(name, *rules)
+    with ThreadPoolExecutor() as pool:
+        member = pool.submit(cluster.json, "endpoints", "check", "hsm-a")
+        new = pool.submit(
+            cluster.json, "endpoints", "add", "new", *cluster.definition("hsm-c", "hsm-c"), "--check-only"
+        )
+        status, plain = cluster.call("/v1/endpoints/hsm-b/check")
+    assert set(outcomes(member.result()[0]).values()) == set(outcomes(new.result()).values()) == {"passed"}
+    assert status == 200 and plain["passed"] and "progress" not in plain, "a client that asks only once"
+
+
+@pytest.mark.long
+@pytest.mark.cluster(vendors=TWO, nodes=1)
+def test_check_names_a_call_that_does_not_return(cluster):
+    cluster.order("hsm-a", "C_CopyObject hang")
+    assert "C_CopyObject did not return" in cluster.cli("endpoints", "check", "hsm-a", ok=False).text
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("fault", ["C_WrapKey 0x5", "C_UnwrapKey 0x2"])
 @pytest.mark.cluster(vendors=TWO, nodes=1)

@@ -26,8 +26,8 @@ extension API {
             """
         ])
 
-    package static let tryEndpoint = ManagementOperation<Void, TryEndpoint, EndpointCheck>(
-        "tryEndpoint", .post, "/v1/endpoints/check", .none, for: .administrator,
+    package static let tryEndpoint = ManagementOperation<RequestID?, TryEndpoint, EndpointCheck>(
+        "tryEndpoint", .post, "/v1/endpoints/check", .checkJob, for: .administrator,
         "Test an endpoint without adding it",
         description: """
             All nodes open the token temporarily, and one node tests the PIN once. The body is the same as \
@@ -43,8 +43,10 @@ extension API {
             """
         ])
 
-    package static let checkEndpoint = ManagementOperation<EndpointName, NoBody, EndpointCheck>(
-        "checkEndpoint", .get, "/v1/endpoints/{name}/check", .endpoint(example: "hsm-d"),
+    package static let checkEndpoint = ManagementOperation<
+        (name: EndpointName, job: RequestID?), NoBody, EndpointCheck
+    >(
+        "checkEndpoint", .get, "/v1/endpoints/{name}/check", .checkedEndpoint,
         for: .reading(.administrator, .custodian), "Check an endpoint from this node",
         errors: [.endpointUnknown])
 

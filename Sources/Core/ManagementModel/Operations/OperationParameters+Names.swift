@@ -68,6 +68,41 @@ extension OperationParameters where Value == EndpointName {
     }
 }
 
+extension OperationParameters where Value == RequestID? {
+    /// In the query, because older nodes ignore unknown parameters but reject unknown members of a body.
+    static var checkJob: Self {
+        let job: ParameterDescription = ParameterDescription(
+            "job", .uuid,
+            """
+            A new UUID, which lets the check outlast the request. While the response has `progress`, repeat the \
+            request on the same node. Without it, what a slow HSM does not finish in time is `not checked`.
+            """)
+        return Self([job]) { arguments in
+            guard let text = arguments["job"] else { return nil }
+            guard let id = RequestID(text) else {
+                throw ManagementError.invalid("the job is not a UUID", "Use a new UUID for each check.")
+            }
+            return id
+        } write: {
+            RequestArguments(query: [("job", $0?.description)])
+        }
+    }
+}
+
+extension OperationParameters where Value == (name: EndpointName, job: RequestID?) {
+    static var checkedEndpoint: Self {
+        let endpoint: OperationParameters<EndpointName> = .endpoint(example: "hsm-d")
+        let job: OperationParameters<RequestID?> = .checkJob
+        return Self(endpoint.descriptions + job.descriptions) {
+            (try endpoint.read($0), try job.read($0))
+        } write: {
+            var arguments: RequestArguments = job.write($0.job)
+            arguments.path = endpoint.write($0.name).path
+            return arguments
+        }
+    }
+}
+
 extension OperationParameters where Value == (name: EndpointName, keyTypes: [String]?) {
     static var qualifiedEndpoint: Self {
         let endpoint = OperationParameters<EndpointName>.endpoint(example: "hsm-a")

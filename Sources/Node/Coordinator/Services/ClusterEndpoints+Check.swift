@@ -16,15 +16,26 @@ enum EndpointCheckLimits {
     static let pause = Duration.milliseconds(100)
     /// How long one call to the endpoint may take.
     static let callDeadline = Duration.seconds(5)
-    /// How long all keys together may take.
+    /// How long all keys together may take, unless the check is a job.
     static let keysDeadline = Duration.seconds(15)
     /// The most keys that a check asks for.
     static let keys = 1_000
 }
 
 extension ClusterEndpoints {
-    /// Checks the endpoint from this node.
-    package func checkEndpoint(_ name: EndpointName) async throws(ManagementError) -> EndpointCheck {
+    /// Checks the endpoint from this node. With the ID of a job, the response may be its progress.
+    package func checkEndpoint(_ name: EndpointName, job id: RequestID?) async throws(ManagementError)
+        -> EndpointCheck
+    {
+        guard let id else { return try await check(name, nil) }
+        return try await qualifications.poll(API.checkEndpoint.info, id, name, on: configuration.node) {
+            [self] job throws(ManagementError) in try await check(name, job)
+        }
+    }
+
+    private func check(_ name: EndpointName, _ job: QualificationJob?) async throws(ManagementError)
+        -> EndpointCheck
+    {
         guard !loop.isWitness.load(ordering: .relaxed) else {
             let step = EndpointCheck.Step("route", .skipped, detail: "a witness uses no HSM")
             return EndpointCheck(endpoint: name, node: configuration.node, steps: [step])
@@ -36,7 +47,7 @@ extension ClusterEndpoints {
             return EndpointCheck(endpoint: name, node: own, steps: steps)
         }
         // What the token host reported may be a while ago.
-        switch await call(name, .inspect) {
+        switch await callOwnRoute(name, .inspect, within: EndpointCheckLimits.callDeadline) {
         case .success(.token(let token)): steps.append(Self.mechanismStep(token))
         case .success:
             steps.append(
@@ -52,11 +63,12 @@ extension ClusterEndpoints {
             return EndpointCheck(endpoint: name, node: own, steps: steps)
         }
         // In turn, they would outlast the request on a distant HSM.
-        async let trials = runTrials(name, node, isDetailed: false)
-        async let knownAnswers = knownAnswerStep(name)
-        let keys = await checkKeys(name, node.catalog)
-        steps += await trials.steps + [knownAnswers, Self.keyStep(keys, of: node.catalog)]
-        return EndpointCheck(endpoint: name, node: own, steps: steps, masterKeys: keys)
+        async let knownAnswers: EndpointCheck.Step = knownAnswerStep(name, for: job)
+        async let keys: [EndpointCheck.Key] = checkKeys(name, node.catalog, job)
+        steps += await runTrials(name, node, isDetailed: false, for: job).steps
+        job?.progress = "checking the known answers and the master keys"
+        steps += await [knownAnswers, Self.keyStep(keys, of: node.catalog)]
+        return await EndpointCheck(endpoint: name, node: own, steps: steps, masterKeys: keys)
     }
 
     /// The node once it knows how its token host fares, or after a while.
@@ -82,13 +94,12 @@ extension ClusterEndpoints {
         }
     }
 
-    private func call(
-        _ name: EndpointName, _ request: EndpointRequest
+    func callOwnRoute(
+        _ name: EndpointName, _ request: EndpointRequest, within deadline: Duration
     ) async -> Result<EndpointReply, EndpointFailure> {
         // A node that serves the endpoint checks its own route; a relay would hide that it is broken.
         let isOwn = await onLoop { $0.endpointNames.contains(name) }
-        return await call(
-            name, request, via: isOwn ? configuration.node : nil, within: EndpointCheckLimits.callDeadline)
+        return await call(name, request, via: isOwn ? configuration.node : nil, within: deadline)
     }
 
     /// An endpoint takes part as far as it can, so what its token cannot do is no failure.
@@ -108,8 +119,12 @@ extension ClusterEndpoints {
     /// A healthy HSM can be too distant to prove all its keys in time.
     private static let notReached = "timed out"
 
-    private func checkKeys(_ name: EndpointName, _ catalog: Catalog) async -> [EndpointCheck.Key] {
-        let end = ContinuousClock.now + EndpointCheckLimits.keysDeadline
+    private func checkKeys(_ name: EndpointName, _ catalog: Catalog, _ job: QualificationJob?) async
+        -> [EndpointCheck.Key]
+    {
+        let shortEnd: ContinuousClock.Instant = .now + EndpointCheckLimits.keysDeadline
+        var end: ContinuousClock.Instant = job == nil ? shortEnd : .now + KeyTypeTrials.longDeadline
+        let deadline: Duration = job == nil ? EndpointCheckLimits.callDeadline : KeyTypeTrials.longDeadline
         var checked: [EndpointCheck.Key] = []
         // Keys of a software key store need not be here as long as no store on the HSMs is in use.
         let isOnTokens = catalog.activeKeyStore?.isSoftware == false
@@ -120,13 +135,15 @@ extension ClusterEndpoints {
         // The newest keys matter most if the time does not suffice for all.
         for key in usable.reversed().prefix(EndpointCheckLimits.keys) {
             guard let generated = key.generated else { continue }
-            guard ContinuousClock.now < end, !Task.isCancelled else {
+            guard ContinuousClock.now < end, !Task.isCancelled, job?.isAbandoned != true else {
                 checked.append(.init(label: key.label, outcome: .unknown, detail: Self.notReached))
                 continue
             }
             let isExpected = key.replicas[name]?.isVerified == true
-            let answer = await call(name, key.checking(generated.identity))
+            let answer = await callOwnRoute(name, key.checking(generated.identity), within: deadline)
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
+            // Only an HSM that answers gets more time. A hung one would cost a token host for each key.
+            if checked.last?.outcome == .unknown { end = shortEnd }
             if isExpected, generated.proof.isReproduced(by: answer) == false {
                 handle.activity.results.record([ResultReport(.suspect, on: name, key: key.operation)])
             }

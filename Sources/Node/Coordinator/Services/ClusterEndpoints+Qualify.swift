@@ -7,38 +7,39 @@ import NodeCore
 // The qualification report omits labels, serial numbers and paths, so that it can be published.
 
 extension ClusterEndpoints {
-    /// The key types of a qualification, and the job that tries them.
-    typealias KeyTypePlan = (variants: [KeyVariant], job: QualificationJob)
-
-    /// A check waits no longer for key types. Their trials continue, and are recorded.
+    /// Without a job, a check waits no longer for key types. Their trials continue, and are recorded.
     private static let checkPatience: Duration = .seconds(15)
 
     package func qualifyEndpoint(_ name: EndpointName, keyTypes: [String]?, requestID: RequestID)
         async throws(ManagementError) -> EndpointCheck
     {
-        guard let keyTypes else { return try await qualify(name, nil) }
-        return try await qualifications.poll(requestID, name, on: configuration.node) {
-            [self] job throws(ManagementError) in try await qualify(name, (variants(named: keyTypes), job))
+        guard let keyTypes else { return try await qualify(name, nil, nil) }
+        return try await qualifications.poll(
+            API.qualifyEndpoint.info, requestID, name, on: configuration.node
+        ) {
+            [self] job throws(ManagementError) in try await qualify(name, variants(named: keyTypes), job)
         }
     }
 
-    private func qualify(_ name: EndpointName, _ plan: KeyTypePlan?) async throws(ManagementError)
-        -> EndpointCheck
+    private func qualify(_ name: EndpointName, _ plan: [KeyVariant]?, _ job: QualificationJob?)
+        async throws(ManagementError) -> EndpointCheck
     {
         let node = try await settledNode(name)
         let failed = EndpointCheckReport(name: name, node: node).opening.filter { $0.outcome == .failed }
         guard failed.isEmpty else {
             return EndpointCheck(endpoint: name, node: node.settings.id, steps: failed)
         }
-        return await runTrials(name, node, isDetailed: true, plan: plan)
+        return await runTrials(name, node, isDetailed: true, plan: plan, for: job)
     }
 
     /// The report of the trials. Updates the recorded profile of an endpoint that is part of the cluster.
-    func runTrials(_ name: EndpointName, _ node: Node, isDetailed: Bool, plan: KeyTypePlan? = nil) async
-        -> EndpointCheck
-    {
+    /// - Parameter plan: The key types of a qualification.
+    func runTrials(
+        _ name: EndpointName, _ node: Node, isDetailed: Bool, plan: [KeyVariant]? = nil,
+        for job: QualificationJob?
+    ) async -> EndpointCheck {
         let trials: KeyTypeTrials = KeyTypeTrials(name, node, self)
-        let deadline: Duration = plan == nil ? KeyTypeTrials.shortDeadline : KeyTypeTrials.longDeadline
+        let deadline: Duration = job == nil ? KeyTypeTrials.shortDeadline : KeyTypeTrials.longDeadline
         let end: ContinuousClock.Instant = .now + Self.checkPatience
         var hsm: QualificationReport?
         func report(_ steps: [EndpointCheck.Step]) -> EndpointCheck {
@@ -62,7 +63,7 @@ extension ClusterEndpoints {
             return report(levelStep(token.likelyProfile, node.catalog, isMember: isMember).map { [$0] } ?? [])
         }
         if isDetailed { hsm = QualificationReport(token) }
-        plan?.job.progress = "trying the policy"
+        job?.progress = "trying the policy"
         let recorded = node.catalog.profile(of: name)
         // A check runs on every node, so only the leader stores a key, and only where that leaves no trace.
         let stores =
@@ -82,7 +83,12 @@ extension ClusterEndpoints {
             }
         }
         guard case .success(.hsm(.qualified(let found))) = answer else {
-            return report([trials.unfinished("policy", answer)])
+            var step: EndpointCheck.Step = trials.unfinished("policy", answer)
+            // The HSM was only slow, because a call that hangs ends the trials before their deadline.
+            if !isDetailed, case .failure(let failure) = answer, failure.kind == .deadlineExceeded {
+                step.outcome = .skipped
+            }
+            return report([step])
         }
         trials.note(found.trials)
         if let trial = found.doubtfulLoss(after: recorded, revision: token.revision) {
@@ -115,7 +121,7 @@ extension ClusterEndpoints {
         if token.revision != nil {
             let profile: EndpointProfile = catalog.profile(of: name)
             steps += await tryKeyTypes(
-                plan, with: trials, name, node, profile, stores: found.usedTokenObjects, until: end)
+                plan, with: trials, name, node, profile, stores: found.usedTokenObjects, for: job, until: end)
         } else if plan != nil {
             steps.append(.init("key types", .skipped, detail: "the token host is of an earlier version"))
         }
@@ -159,25 +165,26 @@ extension ClusterEndpoints {
         return check
     }
 
-    /// Tries the key types of the plan, or else those of a check. Returns a step if they are still running at `end`.
+    /// Tries the key types of the plan, or else those of a check. Only a job waits for them beyond `end`.
     private func tryKeyTypes(
-        _ plan: KeyTypePlan?, with trials: KeyTypeTrials, _ name: EndpointName, _ node: Node,
-        _ profile: EndpointProfile, stores: Bool, until end: ContinuousClock.Instant
+        _ plan: [KeyVariant]?, with trials: KeyTypeTrials, _ name: EndpointName, _ node: Node,
+        _ profile: EndpointProfile, stores: Bool, for job: QualificationJob?,
+        until end: ContinuousClock.Instant
     ) async -> [EndpointCheck.Step] {
-        if let plan {
-            let requests: [KeyTrialRequest] = plan.variants.map {
+        let requests: [KeyTrialRequest] =
+            plan?.map {
                 KeyTrialRequest(
                     $0, scope: .all, usesTokenObjects: stores || profile.level == .keeps, profile: profile)
-            }
-            await trials.run(requests, after: profile, for: plan.job)
+            } ?? Self.retrials(profile, isLeader: node.isLeader, stores: stores)
+        if let job {
+            await trials.run(requests, after: profile, for: job)
             return []
         }
-        let requests: [KeyTrialRequest] = Self.retrials(profile, isLeader: node.isLeader, stores: stores)
-        let job: QualificationJob = QualificationJob { [own = node.settings.id] _ in
+        let background: QualificationJob = QualificationJob { [own = node.settings.id] _ in
             await trials.run(requests, after: profile, for: nil)
             return EndpointCheck(endpoint: name, node: own, steps: [])
         }
-        guard await job.result(by: end) == nil else { return [] }
+        guard await background.result(by: end) == nil else { return [] }
         return [.init("key types", .skipped, detail: "their trials continue in the background")]
     }
 
@@ -190,9 +197,10 @@ extension ClusterEndpoints {
         let paths = (declared + names).compactMap { catalog.endpoints[$0] }
             .filter { $0.transportKey != nil && $0.profile?.restrictions != nil }
         guard let first = paths.first, let modulus = first.transportKey?.modulus else { return }
-        for path in paths where path.transportKey?.modulus != modulus {
-            let answer = await call(
-                path.name, .hsm(.qualify(usesTokenObjects: false)), within: KeyTypeTrials.shortDeadline)
+        // The paths share one deadline, so that several slow ones do not fail the request.
+        let end: ContinuousClock.Instant = .now + KeyTypeTrials.shortDeadline
+        for path in paths where path.transportKey?.modulus != modulus && .now < end {
+            let answer = await call(path.name, .hsm(.qualify(usesTokenObjects: false)), within: end - .now)
             guard case .success(.hsm(.qualified(let found))) = answer, !found.transportKeys.contains(modulus)
             else { continue }
             throw ManagementError(

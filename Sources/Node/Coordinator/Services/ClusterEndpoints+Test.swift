@@ -32,10 +32,17 @@ extension ClusterEndpoints {
         }
     }
 
-    func knownAnswerStep(_ name: EndpointName, after fault: EndpointFault? = nil) async -> EndpointCheck.Step
-    {
+    func knownAnswerStep(
+        _ name: EndpointName, after fault: EndpointFault? = nil, for job: QualificationJob? = nil
+    ) async -> EndpointCheck.Step {
         let title: String = EndpointCheck.Step.knownAnswers
-        switch await call(name, .hsm(.testVectors(isThorough: fault != nil)), within: Self.testDeadline) {
+        let request: EndpointRequest = .hsm(.testVectors(isThorough: fault != nil))
+        // A job would have the time to hang the token host of every node in turn, so it keeps to its own route.
+        let answer: Result<EndpointReply, EndpointFailure> =
+            job == nil
+            ? await call(name, request, within: Self.testDeadline)
+            : await callOwnRoute(name, request, within: KeyTypeTrials.longDeadline)
+        switch answer {
         case .success(.hsm(.wrongFunctions([], _, let rejecting?))) where !rejecting.isEmpty:
             return .init(
                 title, .failed, detail: "it rejects correct MACs in \(rejecting.joined(separator: ", "))",

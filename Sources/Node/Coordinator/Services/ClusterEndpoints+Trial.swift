@@ -19,20 +19,21 @@ extension EndpointCheckLimits {
 extension ClusterEndpoints {
     /// Says what would come of an endpoint, and leaves nothing of it behind.
     package func tryEndpoint(
-        _ request: TryEndpoint, requestID: RequestID
+        _ request: TryEndpoint, job id: RequestID?, requestID: RequestID
     ) async throws(ManagementError) -> EndpointCheck {
-        guard request.qualify, let keyTypes = request.keyTypes else {
-            return try await tryOut(request, nil, requestID)
-        }
-        return try await qualifications.poll(requestID, request.endpoint.name, on: configuration.node) {
-            [self] job throws(ManagementError) in
-            try await tryOut(request, (variants(named: keyTypes), job), requestID)
+        let keyTypes: [String]? = request.qualify ? request.keyTypes : nil
+        guard id != nil || keyTypes != nil else { return try await tryOut(request, nil, nil, requestID) }
+        return try await qualifications.poll(
+            API.tryEndpoint.info, id ?? requestID, request.endpoint.name, on: configuration.node
+        ) { [self] job throws(ManagementError) in
+            guard let keyTypes else { return try await tryOut(request, nil, job, requestID) }
+            return try await tryOut(request, variants(named: keyTypes), job, requestID)
         }
     }
 
-    private func tryOut(_ request: TryEndpoint, _ plan: KeyTypePlan?, _ requestID: RequestID)
-        async throws(ManagementError) -> EndpointCheck
-    {
+    private func tryOut(
+        _ request: TryEndpoint, _ plan: [KeyVariant]?, _ job: QualificationJob?, _ requestID: RequestID
+    ) async throws(ManagementError) -> EndpointCheck {
         let (name, definition) = (request.endpoint.name, request.endpoint.definition)
         guard try await catalogView().endpoints.first(where: { $0.name == name })?.takesPart != true else {
             throw ManagementError(CatalogRefusal.endpointExists(name), requestID: requestID)
@@ -43,7 +44,7 @@ extension ClusterEndpoints {
         try await endTrial(trial, requestID)
         _ = try await ask(.change(.tryEndpoint(trial, definition)), requestID: requestID)
         let result = await Result.catching { () async throws(ManagementError) in
-            try await observe(trial, request, plan, requestID)
+            try await observe(trial, request, plan, job, requestID)
         }
         // A separate task, so that the trial also ends if the request was cancelled.
         _ = await Task { try? await endTrial(trial, requestID) }.value
@@ -64,7 +65,8 @@ extension ClusterEndpoints {
     }
 
     private func observe(
-        _ trial: EndpointName, _ request: TryEndpoint, _ plan: KeyTypePlan?, _ requestID: RequestID
+        _ trial: EndpointName, _ request: TryEndpoint, _ plan: [KeyVariant]?, _ job: QualificationJob?,
+        _ requestID: RequestID
     ) async throws(ManagementError) -> EndpointCheck {
         if request.pinCorrected { _ = try await ask(.retryLogin(trial), requestID: requestID) }
         // After this read, a follower's catalog contains the commands above.
@@ -78,15 +80,17 @@ extension ClusterEndpoints {
                 isNewsFresh: age > EndpointCheckLimits.newsAge)
             if report.isSettled || age > EndpointCheckLimits.trialPatience || Task.isCancelled {
                 let isOpen = report.steps.allSatisfy { $0.outcome == .passed }
-                if isOpen, plan != nil {
-                    // The leader ends a trial without a profile after a minute.
+                if isOpen, job != nil {
+                    // The leader ends a trial without a profile after a minute. Most checks need less, so a failure to
+                    // record one does not stop them.
                     let listed: EndpointProfile = report.token?.likelyProfile ?? .full
                     let results = TrialResults(
                         Qualification(profile: listed, usedTokenObjects: false), after: listed)
-                    _ = try await ask(.change(.hsm(.recordTrials(trial, results))), requestID: requestID)
+                    _ = try? await ask(.change(.hsm(.recordTrials(trial, results))), requestID: requestID)
                 }
                 let trials =
-                    isOpen ? await runTrials(trial, node, isDetailed: request.qualify, plan: plan) : nil
+                    isOpen
+                    ? await runTrials(trial, node, isDetailed: request.qualify, plan: plan, for: job) : nil
                 let steps =
                     report.steps.filter { !request.qualify || $0.outcome == .failed } + (trials?.steps ?? [])
                 var check = EndpointCheck(endpoint: name, node: node.settings.id, steps: steps)

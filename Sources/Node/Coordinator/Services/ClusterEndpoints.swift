@@ -23,8 +23,12 @@ final class ClusterEndpoints: ServicePart {
     func register(in service: inout ClusterService) {
         service.handle(API.listEndpoints) { [self] _ in try await endpoints() }
         service.handle(API.addEndpoint) { [self] in try await addEndpoint($0.body, requestID: $0.id) }
-        service.handle(API.tryEndpoint) { [self] in try await tryEndpoint($0.body, requestID: $0.id) }
-        service.handle(API.checkEndpoint) { [self] in try await checkEndpoint($0.parameters) }
+        service.handle(API.tryEndpoint) { [self] in
+            try await tryEndpoint($0.body, job: $0.parameters, requestID: $0.id)
+        }
+        service.handle(API.checkEndpoint) { [self] in
+            try await checkEndpoint($0.parameters.name, job: $0.parameters.job)
+        }
         service.handle(API.qualifyEndpoint) { [self] in
             try await qualifyEndpoint($0.parameters.name, keyTypes: $0.parameters.keyTypes, requestID: $0.id)
         }

@@ -21,8 +21,10 @@ final class KeyTypeTrials: Sendable {
         var crashes: Int = 0
     }
 
-    /// The search for the primes of an RSA key alone can take two minutes.
+    /// For a job. The search for the primes of an RSA key alone can take two minutes. A call that hangs ends much
+    /// sooner, with the replacement of its token host.
     static let longDeadline: Duration = .seconds(540)
+    /// For a client that makes only one request.
     static let shortDeadline: Duration = .seconds(20)
     /// Each crash interrupts the applications of the node.
     private static let crashLimit: Int = 2

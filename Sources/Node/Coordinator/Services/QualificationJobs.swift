@@ -2,8 +2,8 @@ import ClusterModel
 import ManagementModel
 import Synchronization
 
-// On a distant HSM, the trials of even one key type outlast a request. They therefore run as a job, and the client
-// repeats its request, with the same ID, until it gets the report instead of the progress.
+// On a distant or saturated HSM, even the trials of a check outlast a request. They therefore run as a job, and the
+// client repeats its request, with the same ID, until it gets the report instead of the progress.
 
 /// One run of trials in the background.
 final class QualificationJob: Sendable {
@@ -47,6 +47,8 @@ final class QualificationJob: Sendable {
 /// The jobs of this node. One is dropped when its result has been fetched, or after it has been abandoned.
 final class QualificationJobs: Sendable {
     private struct Key: Hashable {
+        /// Keeps the report of one operation from the roles that may call only another.
+        var operation: String
         var request: RequestID
         var endpoint: EndpointName
     }
@@ -57,10 +59,10 @@ final class QualificationJobs: Sendable {
 
     /// Starts the job of this request unless it exists, and returns its report or its progress.
     func poll(
-        _ request: RequestID, _ endpoint: EndpointName, on node: NodeID,
+        _ operation: OperationInfo, _ request: RequestID, _ endpoint: EndpointName, on node: NodeID,
         _ work: @escaping @Sendable (QualificationJob) async throws(ManagementError) -> EndpointCheck
     ) async throws(ManagementError) -> EndpointCheck {
-        let key: Key = Key(request: request, endpoint: endpoint)
+        let key: Key = Key(operation: operation.id, request: request, endpoint: endpoint)
         let job: QualificationJob = jobs.withLock { jobs in
             jobs = jobs.filter { !$0.value.isAbandoned }
             let job: QualificationJob = jobs[key] ?? QualificationJob(work)

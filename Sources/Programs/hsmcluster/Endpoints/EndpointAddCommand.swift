@@ -66,7 +66,9 @@ extension Endpoints {
         private func check(_ request: TryEndpoint, _ id: RequestID) async throws {
             var hasPassed = false
             try await options.perform { client throws(ManagementClientError) in
-                let check = try await client.call(API.tryEndpoint, body: request, requestID: id)
+                let check: EndpointCheck = try await .finished(id) { id throws(ManagementClientError) in
+                    try await client.call(API.tryEndpoint, id, body: request, requestID: id)
+                }
                 hasPassed = check.passed
                 switch options.output {
                 case .json: Output.json(check)

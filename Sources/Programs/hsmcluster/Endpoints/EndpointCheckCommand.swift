@@ -11,7 +11,8 @@ extension Endpoints {
             abstract: "Check modules, tokens, logins, mechanisms and master keys from every node.",
             discussion: """
                 The check itself attempts no login. If the PIN is new, it waits until one node has tested \
-                it. Exits with status 1 if a check fails on any node.
+                it. On a distant or saturated HSM, each node can take a minute or more. Exits with status 1 \
+                if a check fails on any node.
 
                 Examples:
                   hsmcluster endpoints check
@@ -51,6 +52,24 @@ extension Endpoints {
     }
 }
 
+extension EndpointCheck {
+    /// Repeats a request with the same ID until the node has finished the trials.
+    static func finished(
+        _ id: RequestID, showsProgress: Bool = Terminal.showsProgress,
+        _ ask: (RequestID) async throws(ManagementClientError) -> EndpointCheck
+    ) async throws(ManagementClientError) -> EndpointCheck {
+        var shown: String?
+        defer { if shown != nil { Terminal.endProgress() } }
+        while true {
+            let check: EndpointCheck = try await ask(id)
+            guard let progress = check.progress else { return check }
+            guard showsProgress, progress != shown else { continue }
+            Terminal.progress("\(check.endpoint) on node \(check.node): \(progress)".printable)
+            shown = progress
+        }
+    }
+}
+
 /// What one node answered, or why it did not.
 struct CheckAnswer: Encodable {
     var node: NodeID
@@ -76,7 +95,9 @@ struct CheckAnswer: Encodable {
         access.questionPatience = access.deadline
         do throws(ManagementClientError) {
             let check = try await ManagementClient.with(access) { client throws(ManagementClientError) in
-                try await client.call(API.checkEndpoint, name)
+                try await EndpointCheck.finished(RequestOptions.fresh) { id throws(ManagementClientError) in
+                    try await client.call(API.checkEndpoint, (name, id))
+                }
             }
             return CheckAnswer(
                 node: check.node, passed: check.passed, steps: check.steps, masterKeys: check.masterKeys)

@@ -87,8 +87,10 @@ extension Endpoints {
             try await options.perform { client throws(ManagementClientError) in
                 if let trial {
                     return reports.append(
-                        try await finish(request.idOrNew) { id throws(ManagementClientError) in
-                            try await client.call(API.tryEndpoint, body: trial, requestID: id)
+                        try await EndpointCheck.finished(
+                            request.idOrNew, showsProgress: options.output == .text
+                        ) { id throws(ManagementClientError) in
+                            try await client.call(API.tryEndpoint, id, body: trial, requestID: id)
                         })
                 }
                 var names = name.map { [EndpointName($0)] } ?? []
@@ -98,7 +100,9 @@ extension Endpoints {
                 }
                 for name in names {
                     reports.append(
-                        try await finish(RequestOptions.fresh) { id throws(ManagementClientError) in
+                        try await EndpointCheck.finished(
+                            RequestOptions.fresh, showsProgress: options.output == .text
+                        ) { id throws(ManagementClientError) in
                             try await client.call(API.qualifyEndpoint, (name, keyTypes), requestID: id)
                         })
                 }
@@ -115,24 +119,6 @@ extension Endpoints {
                 try WholeFile.write(Output.encoded(reports.map(Published.init)), to: path, isSecret: false)
             }
             guard reports.allSatisfy(\.passed) else { throw ExitCode(ExitStatus.failed) }
-        }
-
-        /// Repeats a request until the node has finished the trials.
-        private func finish(
-            _ id: RequestID, _ ask: (RequestID) async throws(ManagementClientError) -> EndpointCheck
-        )
-            async throws(ManagementClientError) -> EndpointCheck
-        {
-            defer { Terminal.endProgress() }
-            var shown: String?
-            while true {
-                let check: EndpointCheck = try await ask(id)
-                guard let progress = check.progress else { return check }
-                if options.output == .text, progress != shown {
-                    Terminal.progress("\(check.endpoint): \(progress)".printable)
-                }
-                shown = progress
-            }
         }
 
         private func withReportFile(_ body: (String) throws(CommandFailure) -> Void) throws {

@@ -1,7 +1,7 @@
 // Adds a connection as the seed does: a template for the HSM's vendor, whose module the node finds by itself, a slot
 // from the list, and the PIN. The PIN itself is never typed in here: the nodes read it from a place of their own.
 
-import { steps } from './check-connection.js'
+import { finished, steps } from './check-connection.js'
 import { Problem, read } from './cluster.js'
 import { h } from './dom.js'
 import { choice, explained, field, notice, refusal, rowButton, table, values } from './parts.js'
@@ -85,6 +85,7 @@ function checking(found) {
     isPINWrong && choice('checkbox', 'corrected', 'yes', 'The PIN has been corrected on every node: allow one more attempt'),
     h('button', { type: 'button', disabled: found.isChecking, onclick: (event) => check(found, event.target.form) },
       found.isChecking ? 'Checking…' : 'Check connection'),
+    found.isChecking && found.progress && h('p', { class: 'quiet', role: 'status' }, `${found.progress}…`),
     h('div', { 'aria-live': 'polite', id: 'checked' }, refusal(found.refused), found.check && [
       found.check.passed ? notice('good', 'Server connection successfully established.')
         : notice('bad', 'The connection check failed.'),
@@ -95,11 +96,13 @@ function checking(found) {
 async function check(found, element) {
   if (!element.reportValidity()) return
   const form = values(element)
-  Object.assign(found, { isChecking: true, check: null, refused: null })
+  Object.assign(found, { isChecking: true, progress: null, check: null, refused: null })
   changed()
   try {
-    found.check = await approvedChange('/v1/endpoints/check', { ...body(form), pinCorrected: form.corrected === 'yes' },
-      (id) => Object.assign(found, { refused: waitingFor(id) }))
+    const trial = { ...body(form), pinCorrected: form.corrected === 'yes' }
+    const waiting = (id) => Object.assign(found, { refused: waitingFor(id) })
+    found.check = await finished((job) => approvedChange(`/v1/endpoints/check?job=${job}`, trial, waiting, job),
+      (progress) => Object.assign(found, { progress, refused: null }))
     found.refused = null
   } catch (error) {
     found.refused = error

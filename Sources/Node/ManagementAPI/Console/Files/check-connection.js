@@ -13,27 +13,40 @@ const patience = 30_000
 /** Checks the endpoint of this name from all nodes, and shows what they find. */
 export function checkConnection(name) {
   const answers = new Map()
+  const progress = new Map()
   const nodes = state.status.nodes.filter((node) => node.membership !== 'removed')
   // Without a token, the other nodes do not know who asks.
   const asked = hasToken() ? nodes : nodes.filter((node) => node.id === state.status.node)
   for (const node of asked) {
-    ask(node, name).then((answer) => {
+    ask(node, name, (text) => progress.set(node.id, text)).then((answer) => {
       answers.set(node.id, answer)
       changed()
     })
   }
   open((dialog) => ({
     title: `Connection to ${name}`, answers: closing(dialog, 'Close'),
-    content: [verdict([...answers.values()], asked.length), asked.map((node) => findings(node, answers.get(node.id)))],
+    content: [verdict([...answers.values()], asked.length),
+      asked.map((node) => findings(node, answers.get(node.id), progress.get(node.id)))],
   }), { large: true })
 }
 
-async function ask(node, name) {
-  const path = `/v1/endpoints/${encodeURIComponent(name)}/check`
+/** Repeats a request with the ID of one job until the node has finished the check. `show` is told the progress. */
+export async function finished(request, show) {
+  const job = crypto.randomUUID()
+  while (true) {
+    const answer = await request(job)
+    if (!answer.progress) return answer
+    show(answer.progress)
+    changed()
+  }
+}
+
+async function ask(node, name, show) {
   try {
-    if (!hasToken()) return await read(path)
-    const answer = await send(node.api, path, { wait: patience })
-    return await answer.json()
+    return await finished(async (job) => {
+      const path = `/v1/endpoints/${encodeURIComponent(name)}/check?job=${job}`
+      return hasToken() ? (await send(node.api, path, { wait: patience })).json() : read(path)
+    }, show)
   } catch (error) {
     const text = error instanceof Problem ? `${error.title}: ${error.message}` : 'the node is not responding'
     return { passed: false, error: text }
@@ -61,9 +74,9 @@ export function steps(answer) {
     step.whatToDo && h('div', { class: 'quiet' }, step.whatToDo))))
 }
 
-function findings(node, answer) {
+function findings(node, answer, progress) {
   return h('section', { key: node.id }, h('h3', {}, `Node ${node.id}`),
-    !answer && h('p', { class: 'quiet' }, 'checking…'),
+    !answer && h('p', { class: 'quiet' }, `${progress ?? 'checking'}…`),
     answer?.error && h('p', {}, mark('not checked', 'warn'), ` ${answer.error}`),
     answer?.steps && steps(answer),
     answer?.masterKeys?.length > 0 && h('p', {}, answer.masterKeys.map((key) =>

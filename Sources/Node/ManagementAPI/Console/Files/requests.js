@@ -30,8 +30,7 @@ export function request(title, path, body, { done = () => 'Done.', id = crypto.r
 }
 
 /** Like `change`, but waits for approval if the policy requires it. `waiting` is told the request's ID. */
-export async function approvedChange(path, body, waiting) {
-  const key = crypto.randomUUID()
+export async function approvedChange(path, body, waiting, key = crypto.randomUUID()) {
   try {
     return await change(path, body, { key })
   } catch (error) {

@@ -108,8 +108,9 @@ final class DataWorker: RingWorker {
         defer { decoded.wipe() }
         if hasServed { service.saturation.noteTurn(of: decoded, deadline: deadline) }
         let isCompared = client?.compares(decoded) == true
-        if hasServed, isCompared, !service.saturation.isFailing,
-            service.loadShedding.rejects(decoded, deadline: deadline)
+        if hasServed, let client, isCompared || decoded.operation.isCheapToReject,
+            !service.saturation.isFailing,
+            service.loadShedding.rejects(decoded, of: client, deadline: deadline)
         {
             reply = (try? OperationReply.overloadNotice(number: decoded.number).encode()) ?? []
             lastDeed = nil
@@ -131,6 +132,9 @@ final class DataWorker: RingWorker {
         }
         if decoded.operation.kind != nil, !answer.isFailure { hasServed = true }
         let usage = CallUsage(isCall: decoded.operation.kind != nil, nanoseconds: RingClock.now() - start)
+        if decoded.operation.needsHSM, !answer.isFailure {
+            service.loadShedding.noteService(nanoseconds: usage.nanoseconds)
+        }
         service.didServe(decoded.operation, answer, for: client)
         if answer.returnValue != CKR.OK { service.receipts.noteFailure(of: decoded.operation, answer) }
         if awaited == nil, let client { service.count(usage, endingWith: answer, for: client) }

@@ -380,7 +380,8 @@ final class DataClient: Sendable {
 
     /// False if the connection belongs to another partition.
     func logIn(_ login: UserLogin, session: UInt64) -> Bool {
-        defer { notes.join(group: Int(partition - Partition.defaultSlot)) }
+        // Group 0 is left to clients that have not logged in, so that no partition's load delays a login.
+        defer { notes.join(group: Int(partition)) }
         return shared.change { state in
             guard state.partition ?? login.claim.slot == login.claim.slot else { return false }
             (state.login, state.partition, state.counter, state.sender) = (login, login.claim.slot, nil, nil)

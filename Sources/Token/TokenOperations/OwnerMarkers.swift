@@ -6,6 +6,7 @@ import PKCS11
 
 extension TokenOperator {
     private static var markerLimit: Int { 256 }
+    private static var markerBytes: Int { 512 }
 
     /// Throws unless the claimant may change the token.
     func demandOwner(_ claim: TokenClaim) throws {
@@ -51,10 +52,13 @@ extension TokenOperator {
         let found = try session.findTokenObjects(matching: template, limit: Self.markerLimit) {
             session, object throws(PKCS11Error) in
             // One at a time, because some modules reject a call for an attribute that the object lacks.
-            let token = AttributeKey<Bool>.token.type
-            let data = try session.attributes(of: object, [token, AttributeKey<[UInt8]>.value.type])
+            func read(_ key: AttributeKey<[UInt8]>) throws(PKCS11Error) -> Template {
+                try session.attributes(
+                    of: object, sized: [(AttributeKey<Bool>.token.type, 1), (key.type, Self.markerBytes)])
+            }
+            let data: Template = try read(.value)
             guard data[.value].flatMap({ OwnerMarker(bytes: $0) }) == nil else { return data }
-            return try session.attributes(of: object, [token, AttributeKey<[UInt8]>.id.type])
+            return try read(.id)
         }
         return found.compactMap { object in
             (object.identity[.value] ?? object.identity[.id]).flatMap { OwnerMarker(bytes: $0) }

@@ -19,7 +19,7 @@ package final class SoftHSMFixture: Sendable {
     private let nextToken = Mutex(0)
 
     /// How many tokens a test process can take.
-    package static let tokenCount = 288
+    package static let tokenCount = 304
     /// The user's PIN of every token.
     package static let userPIN = "user-4711"
     /// The security officer's PIN of every token.

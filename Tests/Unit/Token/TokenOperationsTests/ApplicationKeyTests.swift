@@ -126,16 +126,17 @@ extension Bench {
         }
     }
 
-    @Test func destroyingLeavesNothing() throws {
+    @Test func destroyingLeavesNothingOfTheKey() throws {
         let (source, destination) = (try Bench(), try Bench())
         let before = try source.objectCount()
         let object = specification(ApplicationCase.all[6].key)
         _ = try source.endpoint.perform(.generate(.application(object)))
         _ = try source.prove(object)
         _ = try source.send(object, to: destination)
-        #expect(try source.objectCount() == before + 2)
+        // The shared wrapping key stays until the token host's cleanup.
+        #expect(try source.objectCount() == before + 3)
         let destroy = EndpointRequest.destroy(identity: object.identity, label: object.label)
         #expect(try source.endpoint.perform(destroy) == .destroyed(2))
-        #expect(try source.objectCount() == before)
+        #expect(try source.objectCount() == before + 1)
     }
 }

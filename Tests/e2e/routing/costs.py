@@ -6,6 +6,8 @@ import queue
 import re
 import resource
 import signal
+import socket
+import struct
 import subprocess
 import threading
 import time
@@ -19,6 +21,8 @@ from e2e.support.proxy import background
 
 # Long enough for the client to send all that it can without a response, and shorter than any of its timeouts.
 ROUND_SECONDS = 0.015
+# The offset of tcpi_bytes_received in struct tcp_info.
+RECEIVED = 128
 
 
 @contextmanager
@@ -44,6 +48,18 @@ def rounds(cluster):
             proxy.withheld = None
         stop.set()
         thread.join()
+
+
+def received_bytes():
+    """The bytes that each TCP connection of this process has received."""
+    counts = {}
+    for path in Path("/proc/self/fd").iterdir():
+        with suppress(OSError):
+            if (name := os.readlink(path)).startswith("socket:"):
+                with socket.socket(fileno=os.dup(int(path.name))) as link:
+                    info = link.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, RECEIVED + 8)
+                    counts[name] = struct.unpack_from("Q", info, RECEIVED)[0]
+    return counts
 
 
 def assert_within(limits, measure):

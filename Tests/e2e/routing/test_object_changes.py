@@ -1,34 +1,16 @@
 """A change to one token object costs a connected application the size of that object, in every partition."""
 
 import os
-import socket
-import struct
-from contextlib import suppress
-from pathlib import Path
 
 import pytest
 
-from e2e.routing.costs import assert_within
+from e2e.routing.costs import assert_within, received_bytes
 from e2e.support.session import PASSWORD, Session
 
 OBJECT_BYTES = 4000
 OBJECTS = 70
-# The offset of tcpi_bytes_received in struct tcp_info.
-RECEIVED = 128
 
 pytestmark = [pytest.mark.short, pytest.mark.cluster(shared=True)]
-
-
-def received():
-    """The bytes that each TCP connection of this process has received."""
-    counts = {}
-    for path in Path("/proc/self/fd").iterdir():
-        with suppress(OSError):
-            if (name := os.readlink(path)).startswith("socket:"):
-                with socket.socket(fileno=os.dup(int(path.name))) as link:
-                    info = link.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, RECEIVED + 8)
-                    counts[name] = struct.unpack_from("Q", info, RECEIVED)[0]
-    return counts
 
 
 def note(session, label):
@@ -45,12 +27,12 @@ def test_application_receives_only_the_changed_object(cluster, partition):
             note(session, f"note {number}")
 
         def change():
-            before = received()
+            before = received_bytes()
             handle, value = note(session, "added")
-            assert session.get(session.key("added"), "VALUE") == value
+            assert session.find("added", VALUE=value) == [handle]
             session("C_DestroyObject", handle)
             assert session.find("added") == []
-            return {"bytes": sum(count - before.get(name, 0) for name, count in received().items())}
+            return {"bytes": sum(count - before.get(name, 0) for name, count in received_bytes().items())}
 
         assert change()["bytes"] > OBJECT_BYTES
         assert_within({"bytes": OBJECTS * OBJECT_BYTES // 8}, change)

@@ -10,12 +10,17 @@ extension Session {
     /// Beside other objects, they are destroyed one by one at this number.
     private static let discardedLimit: Int = 8
 
+    /// Whether waiting saves a round trip, and no later object can need this one's name or room.
+    package func mayPostponeDestruction(of object: ObjectHandle) -> Bool {
+        guard let record = object.record else { return false }
+        return record.owner === state && record.mayLinger.load(ordering: .relaxed) && !isBorrowed
+            && registry.allowsLingering
+    }
+
     /// Destroys a session object now or later. The caller must never use it again, and must call `destroyDiscarded` or
     /// end the session soon if this returns true.
     package mutating func discard(_ object: ObjectHandle) throws(PKCS11Error) -> Bool {
-        guard let record = object.record, record.owner === state, record.mayLinger.load(ordering: .relaxed),
-            !isBorrowed, registry.allowsLingering
-        else {
+        guard mayPostponeDestruction(of: object) else {
             try destroyObject(object)
             return false
         }

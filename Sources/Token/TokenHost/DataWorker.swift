@@ -507,7 +507,8 @@ final class DataWorker: RingWorker {
             let make = try maker(.derive(base: base, wire, template: template), client)
             let own = try ownSession()
             let made = try make(own)
-            let repliesFirst: Bool = borrowed == nil && own.session.registry.isDistant
+            let repliesFirst: Bool =
+                borrowed == nil && made.handles.allSatisfy { own.session.mayPostponeDestruction(of: $0) }
             if repliesFirst { temporaries += made.handles }
             defer {
                 for object in made.handles where !repliesFirst { try? own.session.destroyObject(object) }

@@ -1,0 +1,1 @@
+"""Overload, competing partitions and client churn, over TLS with default settings."""

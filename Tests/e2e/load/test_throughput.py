@@ -1,0 +1,34 @@
+"""HSMs that are offered twice what they can do still complete nine tenths of their peak."""
+
+import pytest
+
+from e2e.load.model import Applications, modelled, network_hsms
+
+PARTITION = "cms"
+PROCESSES = 6
+# A signature is one request, so it would need the most threads to overload the same HSMs.
+CAPACITIES = {"sign": 50, "encrypt": 100, "card": 100}
+# The peak is the better of these numbers of callers. Distant HSMs need more, and on near ones these make calls late.
+CALLERS = 36, 72
+# Longer than the deadlines of a transaction's calls, so that the queues have reached their full length.
+WARM_UP_SECONDS = 6
+SECONDS = 10
+SIGN = pytest.param("sign", marks=pytest.mark.xfail(reason="only about 0.6 of the peak is reached"))
+CARD = pytest.param("card", marks=pytest.mark.xfail(reason="new cards use up the HSMs, and those with a key then fail"))
+
+pytestmark = [pytest.mark.long, pytest.mark.exclusive, network_hsms(PARTITION)]
+
+
+@pytest.mark.parametrize("distance", [0, 100])
+@pytest.mark.parametrize("transaction", [SIGN, "encrypt", CARD])
+def test_useful_throughput_holds_at_twice_the_capacity(cluster, transaction, distance):
+    model = modelled(cluster, distance, CAPACITIES[transaction])
+    with Applications(cluster, PARTITION, PROCESSES) as applications, model:
+
+        def run(**load):
+            return applications.begin([transaction], WARM_UP_SECONDS, SECONDS, **load).outcomes()
+
+        peak = max((run(callers=callers) for callers in CALLERS), key=lambda outcomes: outcomes["OK"])
+        overloaded = run(rate=2 * peak["OK"] / SECONDS)
+    print(f"{transaction} at {distance} ms: peak {dict(peak)}, overloaded {dict(overloaded)}")
+    assert overloaded["OK"] > 0.9 * peak["OK"]

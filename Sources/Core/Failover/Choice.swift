@@ -43,6 +43,12 @@ struct EndpointScore {
 
     /// Any call may go there: it is in service, serves, and is not ejected.
     var isWell: Bool { isInService && isReady && halfOpenAt == Self.available }
+
+    /// The time of a further operation if all of them run in turn.
+    func delay(behind others: Int) -> Int64 {
+        let share = response.multipliedReportingOverflow(by: 256).partialValue / max(occupancy256, 1)
+        return share.multipliedReportingOverflow(by: Int64(others + 1)).partialValue
+    }
 }
 
 /// The result of a choice.
@@ -220,11 +226,7 @@ private struct Contest {
     }
 
     /// With all operations after each other.
-    private func queued(_ score: EndpointScore) -> Int64 {
-        let share =
-            score.response.multipliedReportingOverflow(by: 256).partialValue / max(score.occupancy256, 1)
-        return share.multipliedReportingOverflow(by: Int64(score.outstanding + 1)).partialValue
-    }
+    private func queued(_ score: EndpointScore) -> Int64 { score.delay(behind: score.outstanding) }
 
     /// The better estimate; 0 when nothing is known. An old one is halved each second, so that an endpoint
     /// that was slow once gets another chance.

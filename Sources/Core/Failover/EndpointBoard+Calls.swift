@@ -51,8 +51,13 @@ extension EndpointBoard {
             candidates = avoiding(absent(among: candidates, for: call.type, at: now), among: candidates)
         }
         let age = now.nanoseconds - call.begunAt.nanoseconds
+        guard let admitted = admitting(&call, among: candidates, at: now) else {
+            call.wasBusy = true
+            let pause: Int64 = max(age / 2, RouterSettings.admissionPauseNanoseconds)
+            return wait(call, until: now.nanoseconds + pause)
+        }
         for _ in 0..<Self.claimTries {
-            switch preference(call, candidates, age, at: now) {
+            switch preference(call, admitted, age, at: now) {
             case .endpoint(let position, _):
                 guard let outstanding = claim(position, within: score(of: position).limit) else { continue }
                 return begin(&call, on: position, outstanding, isHedge: false, at: now)
@@ -160,6 +165,9 @@ extension EndpointBoard {
         holdAgainst(&call, at: now)
         let candidates = avoiding(call.crashes.devices, among: able(call).subtracting(call.failed))
             .subtracting(call.inFlight)
+        if deviceCount(call.inFlight) >= call.width, call.inFlight.allSatisfy({ isOverloaded($0, at: now) }) {
+            return postponeHedge(&call, at: now)
+        }
         guard !candidates.isEmpty else {
             guard call.hasPassingFailure || !call.repeatable.isEmpty, call.hasRoundsLeft else {
                 return wait(call, until: call.deadline.nanoseconds)

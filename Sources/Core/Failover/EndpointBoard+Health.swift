@@ -16,7 +16,8 @@ extension EndpointBoard {
             cells[position].presence.noteProgress(at: now)
             // An overload explains the waits, but not the errors.
             for route in device(at: position) { cells[route].presence.updateAll { $0.waited = 0 } }
-            change(position) { $0.wasBusy(position: attempt.position, at: now) }
+            overload.noteNotice(at: now)
+            change(position) { $0.pause(at: now) }
         case .success:
             if showsProgress { cells[position].presence.noteProgress(at: now) }
             noteAnswer(attempt, isSuccess: true, at: now)
@@ -94,7 +95,7 @@ extension EndpointBoard {
         for index in 0..<call.inFlightCount {
             let attempt = call.attempt(at: index)
             if hasTimedOut(attempt, at: now) { call.timedOut.insert(attempt.endpoint) }
-            guard !attempt.isOverdue, !isQueued(attempt, of: call),
+            guard !attempt.isOverdue, !isQueued(attempt, of: call), !isOverloaded(attempt.endpoint, at: now),
                 now.nanoseconds - attempt.sentAt.nanoseconds >= patience(for: attempt, of: call)
             else { continue }
             call.markOverdue(at: index)

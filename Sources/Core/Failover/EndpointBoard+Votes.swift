@@ -23,8 +23,8 @@ extension EndpointBoard {
         let skipped =
             call.insistsOnConfirmation
             ? absent(among: candidates, for: call.type, at: now) : silent(among: candidates, at: now)
-        guard
-            case .endpoint(let position, _) = preference(call, candidates.subtracting(skipped), age, at: now),
+        let wanted: EndpointSet = preferringTimely(candidates.subtracting(skipped), for: call, at: now)
+        guard case .endpoint(let position, _) = preference(call, wanted, age, at: now),
             let outstanding = claim(position, within: score(of: position).limit)
         else { return nil }
         return begin(&call, on: position, outstanding, isHedge: false, at: now)

@@ -12,6 +12,7 @@ struct EndpointBoard: Sendable {
     let cells: [EndpointCell]
     let settings: RouterSettings
     let turns: Turns
+    let overload: OverloadState
 
     var count: Int { cells.count }
 

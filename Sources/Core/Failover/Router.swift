@@ -29,7 +29,8 @@ package final class Router: Sendable {
         }
         board = EndpointBoard(
             endpoints: endpoints, cells: cells, settings: settings,
-            turns: former?.board.turns ?? Turns(first: firstTurn))
+            turns: former?.board.turns ?? Turns(first: firstTurn),
+            overload: former?.board.overload ?? OverloadState())
     }
 
     /// The endpoints, in the order in which positions count.

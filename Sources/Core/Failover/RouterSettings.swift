@@ -132,6 +132,8 @@ package struct RouterSettings: Hashable, Sendable {
     static let staleRounds = 3
     /// How long a call waits at least and at most before it looks for room again.
     static let roomPause: ClosedRange<Int64> = 50_000...2_000_000
+    /// The first pause of a call that an overload holds back. Later ones grow, because hundreds may be waiting.
+    static let admissionPauseNanoseconds: Int64 = 50_000_000
     /// Among equals one has its turn for so long. Short operations in a row then meet a token host that is awake,
     /// whereas to wake one costs more than many an operation; HSMs whose operations take longer have their turn call by
     /// call.

@@ -13,14 +13,12 @@ CALLERS = 36, 72
 # Longer than the deadlines of a transaction's calls, so that the queues have reached their full length.
 WARM_UP_SECONDS = 6
 SECONDS = 10
-SIGN = pytest.param("sign", marks=pytest.mark.xfail(reason="only about 0.6 of the peak is reached"))
-CARD = pytest.param("card", marks=pytest.mark.xfail(reason="new cards use up the HSMs, and those with a key then fail"))
 
 pytestmark = [pytest.mark.long, pytest.mark.exclusive, network_hsms(PARTITION)]
 
 
 @pytest.mark.parametrize("distance", [0, 100])
-@pytest.mark.parametrize("transaction", [SIGN, "encrypt", CARD])
+@pytest.mark.parametrize("transaction", CAPACITIES)
 def test_useful_throughput_holds_at_twice_the_capacity(cluster, transaction, distance):
     model = modelled(cluster, distance, CAPACITIES[transaction])
     with Applications(cluster, PARTITION, PROCESSES) as applications, model:

@@ -60,6 +60,8 @@ struct CallDriver<Plan: CallPlan> {
                 library.transport.connectToAllNodes()
                 if engine.isRestartable, hasNewRoute() { return nil }
                 if withdrawBypassedRequest() { reviewAt = now }
+            case .wait(let until) where engine.isHeldBack:
+                library.clock.sleep(nanoseconds: max(0, until.nanoseconds - now.nanoseconds))
             case .wait(let until):
                 wait(for: &plan, nanoseconds: min(until, reviewAt).nanoseconds - now.nanoseconds)
             case .cancel(let route):

@@ -160,7 +160,10 @@ extension Library {
             call.preferred.map { placed.intersection($0).isEmpty ? $0 : placed.intersection($0) } ?? placed
         routed.login =
             login.isLoggedIn ? .available : call.view.directory.loginRequired ? .missing : .notRequired
-        for case .session(let key) in call.keys where !key.canBeRemade { routed.canRecreateKeys = false }
+        for case .session(let key) in call.keys {
+            routed.beginsWork = false
+            if !key.canBeRemade { routed.canRecreateKeys = false }
+        }
         (routed.retry, routed.crashes, routed.planted) = (call.retry, call.crashes, environment.planted)
         (routed.deadline, routed.requestTimeout) = (call.deadline, call.requestTimeout)
         return routed

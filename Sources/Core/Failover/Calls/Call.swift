@@ -68,6 +68,8 @@ package struct Call: Sendable {
     package var login: Login = .notRequired
     /// Whether a route that has lost a key of the call can get it again.
     package var canRecreateKeys: Bool = true
+    /// False if it needs no HSM, or if earlier calls have worked for it. An overload holds back only the others.
+    package var beginsWork: Bool
     package var retry: RetryRule = .freely
     /// How often all routes may be tried; nil for the router's setting.
     package var rounds: Int?
@@ -82,6 +84,7 @@ package struct Call: Sendable {
     package init(_ requirements: RouteRequirements, in table: RouteTable) throws(CallError) {
         eligible = try table.eligibleRoutes(for: requirements)
         (resumed, mechanism) = (requirements.resumed, requirements.mechanism)
+        beginsWork = requirements.mechanism != nil || requirements.keyHolders != nil
         candidates = EndpointSet(first: table.routes.count).intersection(requirements.keyHolders ?? .all)
             .intersection(requirements.allowed).intersection(
                 requirements.mechanism.map(table.routes(offering:)) ?? .all)

@@ -99,6 +99,7 @@ package struct CallEngine {
             at: now)
         (routed.preferred, routed.resumed, routed.type) = (call.preferred, call.resumed, call.check.type)
         (routed.retry, routed.crashes) = (call.retry, call.crashes)
+        routed.beginsWork = call.beginsWork && call.retry == .freely
         if !call.resumed.isEmpty { routed.extend(to: now + routed.stepTime(table.router.settings)) }
         if let deadline = call.deadline { routed.end(by: deadline) }
         routing = RoutedOperation(routed, by: table.router, rule: call.check.rule)
@@ -121,6 +122,9 @@ package struct CallEngine {
         set { routing.crashes = newValue }
     }
     package var comparesResults: Bool { routing.vote.rule.compares }
+    /// Whether the call waits only for the end of an overload, so that nothing can be gained by waking sooner.
+    package var isHeldBack: Bool { routing.isHeldBack }
+
     /// Whether the call may start again with further routes, without losing anything.
     package var isRestartable: Bool {
         !call.retry.isSequential && call.retry != .afterReplay(.impossible) && routing.isRestartable

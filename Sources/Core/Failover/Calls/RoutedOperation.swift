@@ -83,6 +83,8 @@ package struct RoutedOperation {
         !vote.isDisputed && call.crashes.count == 0 && router.healthy(among: call.inFlight).isEmpty
     }
 
+    var isHeldBack: Bool { call.isHeldBack }
+
     /// Allows for work that takes longer than the settings say.
     package mutating func allow(silence: Duration, inAll total: Duration) {
         call.allow(silence: silence, inAll: total)

@@ -57,7 +57,9 @@ struct RouterWorld {
     }
 
     private mutating func fresh() -> Client {
-        Client(call: router.begin(at: Instant(nanoseconds: now)), begunAt: now)
+        var call = router.begin(at: Instant(nanoseconds: now))
+        call.beginsWork = true
+        return Client(call: call, begunAt: now)
     }
 
     mutating func run(for span: Int64) {

@@ -3,38 +3,40 @@ internal import Synchronization
 
 // HSMs that are offered more than they can do waste their capacity on results that come too late, on one half of a
 // comparison, and on transactions whose next step fails. Only the caller can turn a call away as a whole. During an
-// overload, it therefore sends new work only where that can finish in a third of its time. The rest is the margin for
-// the calls that complete a transaction, which are never held back.
+// overload, it therefore lets new work wait until a route's queue is short. That leaves a margin for the calls that
+// complete a transaction, which are never held back.
 
-/// Whether the HSMs are overloaded. That begins with a token host's overload notice. It lasts only while more than a
-/// third of the new calls are held back, so that a pause cannot leave callers with a load that the HSMs could serve
-/// failing for good.
+/// Whether the HSMs are overloaded. Holding calls back fails some that a long queue would have served, so it begins
+/// only when many calls fail anyway, and lasts only while many are turned away.
 final class OverloadState: Sendable {
     private static let fullPressure: Int = 64
-    private static let heldCallWeight: Int = 2
+    /// Each admitted call takes one from the pressure. It therefore rises if a fifth of the calls expire, and
+    /// holds while a third of the calls are turned away.
+    private static let expiryWeight: Int = 5
+    private static let rejectionWeight: Int = 2
     private static let lifetimeNanoseconds: Int64 = 3_000_000_000
 
+    /// A change that another thread overwrites is only one sample less.
     private let pressure: Atomic<Int> = Atomic(0)
     private let until: Atomic<Int64> = Atomic(.min)
 
-    func isActive(at now: Instant) -> Bool {
-        now.nanoseconds < until.load(ordering: .relaxed) && pressure.load(ordering: .relaxed) > 0
+    func isActive(at now: Instant) -> Bool { now.nanoseconds < until.load(ordering: .relaxed) }
+
+    func noteExpiry(at now: Instant) { raise(by: Self.expiryWeight, at: now) }
+
+    func noteRejection(at now: Instant) { raise(by: Self.rejectionWeight, at: now) }
+
+    func noteAdmission() {
+        let former: Int = pressure.load(ordering: .relaxed)
+        guard former > 0 else { return }
+        pressure.store(former - 1, ordering: .relaxed)
+        if former == 1 { until.store(.min, ordering: .relaxed) }
     }
 
-    func noteNotice(at now: Instant) { raise(by: Self.fullPressure, at: now) }
-
-    func noteCall(isHeld: Bool, at now: Instant) {
-        if isHeld {
-            raise(by: Self.heldCallWeight, at: now)
-        } else {
-            pressure.subtract(1, ordering: .relaxed)
-        }
-    }
-
-    /// A change that another thread overwrites is only one sample less.
-    private func raise(by amount: Int, at now: Instant) {
-        let raised: Int = max(pressure.load(ordering: .relaxed), 0) + amount
-        pressure.store(min(raised, Self.fullPressure), ordering: .relaxed)
+    private func raise(by weight: Int, at now: Instant) {
+        let raised: Int = min(pressure.load(ordering: .relaxed) + weight, Self.fullPressure)
+        pressure.store(raised, ordering: .relaxed)
+        guard raised >= Self.fullPressure / 2 || isActive(at: now) else { return }
         until.store(now.nanoseconds + Self.lifetimeNanoseconds, ordering: .relaxed)
     }
 }
@@ -42,15 +44,33 @@ final class OverloadState: Sendable {
 extension EndpointBoard {
     /// The candidates that may get the call now; nil if it has to wait.
     func admitting(_ call: inout RoutedCall, among candidates: EndpointSet, at now: Instant) -> EndpointSet? {
-        call.isHeldBack = false
-        guard call.beginsWork, overload.isActive(at: now) else { return candidates }
-        let timely: EndpointSet = candidates.subset { isTimely($0, for: call, at: now) }
+        guard call.beginsWork else { return candidates }
+        // A call that has waited would come too late behind the queues that follow the end of an overload.
+        let isLimited: Bool = call.isHeldBack || overload.isActive(at: now)
+        let admitted: EndpointSet? =
+            isLimited ? timelyRoutes(among: candidates, for: call, at: now) : candidates
+        call.isHeldBack = admitted == nil
+        let isSettled: Bool = admitted != nil || now - call.begunAt > call.deadline - now
+        if isSettled, !exchange(&call.isCounted, with: true) {
+            if admitted == nil { overload.noteRejection(at: now) } else { overload.noteAdmission() }
+        }
+        return admitted
+    }
+
+    /// Nil if they lead to too few HSMs.
+    private func timelyRoutes(among candidates: EndpointSet, for call: RoutedCall, at now: Instant)
+        -> EndpointSet?
+    {
         // The routes that have failed would otherwise take all calls that the healthy ones have no time for.
         let well: EndpointSet = healthy(among: candidates)
-        let isHeld: Bool = deviceCount(timely.intersection(well)) < min(call.width, deviceCount(well))
-        if !exchange(&call.hasMetOverload, with: true) { overload.noteCall(isHeld: isHeld, at: now) }
-        call.isHeldBack = isHeld
-        return isHeld ? nil : well.isEmpty ? candidates : timely
+        guard !well.isEmpty else { return candidates }
+        let timely: EndpointSet = well.subset { isTimely($0, for: call, at: now) }
+        return deviceCount(timely) < min(call.width, deviceCount(well)) ? nil : timely
+    }
+
+    /// Call when a call has run out of time.
+    func noteExpiry(of call: RoutedCall, at now: Instant) {
+        if !call.isHeldBack, isSaturated(call.eligible) { overload.noteExpiry(at: now) }
     }
 
     /// The candidates for a further HSM of a call that has been admitted.
@@ -77,7 +97,7 @@ extension EndpointBoard {
             || Int64(score.own) * 256 <= 2 * score.occupancy256 && hasNoQueue(route, for: call.type)
     }
 
-    /// On a distant HSM, a call can need more than a third of its time without waiting for any other.
+    /// On a distant HSM, a call can take that long without waiting for any other.
     private func hasNoQueue(_ route: Int, for type: CallType) -> Bool {
         guard let typical = change(route, { $0.typicalTimes.estimate(for: type) }) else { return false }
         return device(at: route).allSatisfy { other in

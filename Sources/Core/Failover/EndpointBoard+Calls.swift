@@ -30,6 +30,7 @@ extension EndpointBoard {
     }
 
     private func giveUpLate(_ call: inout RoutedCall, at now: Instant) -> CallStep {
+        noteExpiry(of: call, at: now)
         letGo(&call, at: now)
         let isBusy = call.wasBusy && call.last == nil
         let failure: CallFailure = isBusy ? .busy : .deadlineExceeded(last: call.last)

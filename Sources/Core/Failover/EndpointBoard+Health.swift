@@ -16,8 +16,7 @@ extension EndpointBoard {
             cells[position].presence.noteProgress(at: now)
             // An overload explains the waits, but not the errors.
             for route in device(at: position) { cells[route].presence.updateAll { $0.waited = 0 } }
-            overload.noteNotice(at: now)
-            change(position) { $0.pause(at: now) }
+            change(position) { $0.wasBusy(position: attempt.position, at: now) }
         case .success:
             if showsProgress { cells[position].presence.noteProgress(at: now) }
             noteAnswer(attempt, isSuccess: true, at: now)

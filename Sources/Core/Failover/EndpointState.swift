@@ -142,14 +142,9 @@ package struct EndpointState: Hashable, Sendable {
     /// It has no session or memory to spare. That speaks for less load, not against the endpoint.
     /// - Parameter position: How many operations were outstanding, this one included.
     package mutating func wasBusy(position: Int, at now: Instant) {
+        answeredAt = now
         limit = max(1, min(limit, position) - 1)
         successesAtLimit = 0
-        pause(at: now)
-    }
-
-    /// It gets no new operation for a moment, which is longer with each such answer in a row.
-    mutating func pause(at now: Instant) {
-        answeredAt = now
         let pause = min(
             RouterSettings.busyPauseNanoseconds << Int64(min(consecutiveBusy, 8)),
             RouterSettings.longestBusyPauseNanoseconds)

@@ -95,9 +95,9 @@ package struct RoutedCall: Sendable {
     /// first, while one of them is available and not busy.
     package var preferred = EndpointSet()
     package var type = CallType()
-    /// Whether an overload may hold it back, and whether it has been counted as held or admitted.
+    /// Whether an overload may hold it back, and whether it has been counted as admitted or turned away.
     var beginsWork: Bool = false
-    var hasMetOverload: Bool = false
+    var isCounted: Bool = false
     var isHeldBack: Bool = false
     /// How long an endpoint may be silent, where that is longer than usual, in nanoseconds.
     private(set) var patience: Int64 = 0

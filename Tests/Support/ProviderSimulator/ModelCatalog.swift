@@ -30,6 +30,8 @@ final class ModelCatalog: DirectorySource, @unchecked Sendable {
     private let cluster: any ModelCluster
     private var layout: ClusterLayout
     private var version: UInt64 = 1
+    /// The objects of each version that has been sent to a provider.
+    private var published: [UInt64: [Directory.Key]] = [:]
     private var lastNumber = rsaKey
 
     init(_ cluster: any ModelCluster) { (self.cluster, layout) = (cluster, cluster.layout) }
@@ -85,6 +87,25 @@ final class ModelCatalog: DirectorySource, @unchecked Sendable {
         try ObjectListHeader(digest: version, applied: version).encoded + content().encode()
     }
 
+    /// Empty if no provider can have the list of that index.
+    func objectChanges(after index: UInt64) -> [UInt8] {
+        guard let old = published[index] else { return [] }
+        let new = content()
+        let names = new.endpoints.map(\.name)
+        func entry(_ key: Directory.Key?) -> ObjectListChanges.Entry? {
+            (try? key?.encoded(endpointCount: names.count)).map { .init($0, isPrivate: true) }
+        }
+        var changes = ObjectListChanges()
+        for key in old { changes.record(key.number, from: nil, to: entry(key)) }
+        changes.complete(ObjectListHeader(digest: index, applied: index), endpoints: names)
+        for number in Set((old + new.keys).map(\.number)).sorted() {
+            let (before, after) = (old.first { $0.number == number }, new.keys.first { $0.number == number })
+            if before != after { changes.record(number, from: entry(before), to: entry(after)) }
+        }
+        changes.complete(ObjectListHeader(digest: version, applied: version), endpoints: names)
+        return changes.encoded
+    }
+
     private func content() -> Directory {
         let endpoints = layout.isInService.enumerated().map {
             Directory.Endpoint(name: "hsm-\($0 + 1)", service: $1 ? .inService : .out, socketPath: "")
@@ -93,10 +114,12 @@ final class ModelCatalog: DirectorySource, @unchecked Sendable {
             entry(layout.masterKey, CKO.SECRET_KEY), entry(Self.aesKey, CKO.SECRET_KEY),
             entry(Self.rsaKey, CKO.PRIVATE_KEY),
         ]
+        let keys = permanent + objects.sorted { $0.key < $1.key }.map { entry($0, $1.objectClass) }
+        published[version] = keys
         return Directory(
             epoch: Directory.epoch(after: 0, applied: version), clusterName: "simulated", tokenLabel: "",
             tokenSerialNumber: "", endpoints: endpoints, mechanisms: [],
-            keys: permanent + objects.sorted { $0.key < $1.key }.map { entry($0, $1.objectClass) })
+            keys: keys)
     }
 
     private func entry(_ number: UInt64, _ objectClass: UInt64) -> Directory.Key {

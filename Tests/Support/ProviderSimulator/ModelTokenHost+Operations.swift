@@ -90,7 +90,8 @@ extension ModelTokenHost {
             return try forward(id) {
                 catalog.create(.init(objectClass: CKO.SECRET_KEY, value: key.value), id: id)
             }
-        case .listObjects(let page) where ObjectListChanges.index(requestedBy: page) != nil: return .bytes([])
+        case .listObjects(let page) where page != 0:
+            return .bytes(ObjectListChanges.index(requestedBy: page).map(catalog.objectChanges) ?? [])
         case .listObjects(page: 0):
             guard let list = try? catalog.objectList() else {
                 throw Rejection(CKR.DEVICE_ERROR, from: .tokenHost)

@@ -10,8 +10,8 @@ PROCESSES = 6
 CAPACITIES = {"sign": 50, "encrypt": 100, "card": 100}
 # The peak is the better of these numbers of callers. Distant HSMs need more, and on near ones these make calls late.
 CALLERS = 36, 72
-# Longer than the deadlines of a transaction's calls, so that the queues have reached their full length.
-WARM_UP_SECONDS = 6
+# The queues reach their full length, and each process sees enough calls expire to recognize an overload.
+WARM_UP_SECONDS = 12
 SECONDS = 10
 
 pytestmark = [pytest.mark.long, pytest.mark.exclusive, network_hsms(PARTITION)]

@@ -3,6 +3,12 @@ import Testing
 
 @testable import Failover
 
+extension RouterWorld {
+    fileprivate func expireCalls(_ count: Int) {
+        for _ in 0..<count { router.board.overload.noteExpiry(at: Instant(nanoseconds: now)) }
+    }
+}
+
 @Suite struct AdmissionTests {
     static let second: Int64 = 1_000_000_000
 
@@ -15,19 +21,19 @@ import Testing
         return world
     }
 
-    @Test(arguments: [false, true], [false, true])
-    func onlyNewWorkIsHeldBackAndOnlyAfterANotice(hasNotice: Bool, beginsWork: Bool) {
+    @Test(arguments: [0, 2, 20], [false, true])
+    func onlyNewWorkIsHeldBackAndOnlyAfterManyExpiries(expiries: Int, beginsWork: Bool) {
         let world = Self.queued()
         let now = Instant(nanoseconds: world.now)
-        if hasNotice { world.router.board.overload.noteNotice(at: now) }
+        world.expireCalls(expiries)
         var call = world.router.begin(at: now)
         call.beginsWork = beginsWork
-        #expect(Self.isSent(world.router.next(&call, at: now)) == !(hasNotice && beginsWork))
+        #expect(Self.isSent(world.router.next(&call, at: now)) == !(expiries == 20 && beginsWork))
     }
 
-    @Test func aLoadThatTheHSMsCanServeRecoversFromANotice() {
+    @Test func aLoadThatTheHSMsCanServeRecoversFromAnOverload() {
         var world = Self.queued()
-        world.router.board.overload.noteNotice(at: Instant(nanoseconds: world.now))
+        world.expireCalls(20)
         world.run(for: 20 * Self.second)
         (world.times, world.failures) = ([], [])
         world.run(for: 10 * Self.second)
@@ -39,7 +45,7 @@ import Testing
         world.run(for: 20 * Self.second)
         (world.times, world.failures) = ([], [])
         for _ in 0..<10 {
-            world.router.board.overload.noteNotice(at: Instant(nanoseconds: world.now))
+            world.expireCalls(20)
             world.run(for: Self.second)
         }
         #expect(world.failures.isEmpty && world.times.count >= 300)

@@ -70,7 +70,7 @@ extension EndpointBoard {
 
     /// Call when a call has run out of time.
     func noteExpiry(of call: RoutedCall, at now: Instant) {
-        if !call.isHeldBack, isSaturated(call.eligible) { overload.noteExpiry(at: now) }
+        if !call.isHeldBack, isSaturated(able(call)) { overload.noteExpiry(at: now) }
     }
 
     /// The candidates for a further HSM of a call that has been admitted.

@@ -37,7 +37,7 @@ package struct KeyPolicyDecoder: Sendable {
         for entry in obsolete + entries[next...] {
             for identifier in try decodeKey(at: entry).keys { merged[identifier] = nil }
         }
-        merged.merge(policy.keys) { _, rules in rules }
+        for (identifier, rules) in policy.keys { merged[identifier] = rules }
         // If two entries name one key, their order decides.
         guard merged.count == found.count else {
             self = KeyPolicyDecoder()

@@ -88,11 +88,11 @@ extension EndpointBoard {
     private func isTimely(_ route: Int, for call: RoutedCall, at now: Instant) -> Bool {
         guard device(at: route).contains(where: { self.score(of: $0).own > 0 }) else { return true }
         let score: EndpointScore = self.score(of: route)
-        let isMeasured: Bool =
-            score.response > 0 && now.nanoseconds - settings.deadlineNanoseconds < score.measuredAt
         // One call that has all of its time measures the route.
         if score.own == 0, now - call.begunAt < settings.hedgeAfter { return true }
-        guard isMeasured else { return false }
+        guard score.response > 0, now.nanoseconds - settings.deadlineNanoseconds < score.measuredAt else {
+            return false
+        }
         return score.delay(behind: score.own) <= (call.deadline - now).wholeNanoseconds / 3
             || Int64(score.own) * 256 <= 2 * score.occupancy256 && hasNoQueue(route, for: call.type)
     }

@@ -95,10 +95,11 @@ package struct RoutedCall: Sendable {
     /// first, while one of them is available and not busy.
     package var preferred = EndpointSet()
     package var type = CallType()
-    /// Whether an overload may hold it back, and whether it has been counted as admitted or turned away.
+    /// Whether an overload may hold it back.
     var beginsWork: Bool = false
-    var isCounted: Bool = false
     var isHeldBack: Bool = false
+    /// Whether `OverloadState` has counted it as admitted or turned away.
+    var isCounted: Bool = false
     /// How long an endpoint may be silent, where that is longer than usual, in nanoseconds.
     private(set) var patience: Int64 = 0
     /// How many requests were sent so far.

@@ -146,6 +146,7 @@ add(
     .target(
         name: "DirectChannel",
         dependencies: ["ApplicationLink", "OperationWire", "RingLink", "TransportSecurity"]),
+    .target(name: "JournalFile", dependencies: ["ClusterModel", "OperationWire"]),
     .target(name: "TokenHostLink", dependencies: ["ClusterModel", "WireFormat", "CProcess"]))
 
 add(
@@ -166,7 +167,7 @@ add(
         dependencies: [
             "ClusterModel", "WireFormat", "Failover", "TokenHostLink", "PKCS11", "TokenOperations",
             "CProcess", "OperationWire", "PasswordHash", "RingLink", "SoftwareVault", "DirectChannel",
-            "TransportSecurity",
+            "JournalFile", "TransportSecurity",
         ]))
 
 add(
@@ -188,8 +189,8 @@ add(
     .target(
         name: "ApplicationGateway",
         dependencies: [
-            "ApplicationLink", "ClusterModel", "CProcess", "OperationWire", "RingLink", "TransportSecurity",
-            logging,
+            "ApplicationLink", "ClusterModel", "JournalFile", "OperationWire", "RingLink",
+            "TransportSecurity", logging,
         ]),
     .target(
         name: "EtcdClient",
@@ -203,7 +204,7 @@ add(
             "EtcdLog", "ModuleDiscovery", "ClusterModel", "NodeCore", "LogModel", "Gossip", "KeyCatalog",
             "ManagementModel", "Storage", "ClusterTransport", "TokenHostLink", "OperationWire",
             "ClusterConfiguration", "Diversification", "Failover", "RingLink", "TransportSecurity",
-            "ApplicationGateway", "WireFormat", "ApplicationLink", logging,
+            "ApplicationGateway", "WireFormat", "ApplicationLink", "JournalFile", logging,
         ]),
     .target(
         name: "ManagementAPI",
@@ -233,7 +234,7 @@ add(
         name: "PKCS11Provider",
         dependencies: [
             "ApplicationLink", "CCryptoki", "ClusterModel", "Failover", "OperationWire", "RingLink",
-            "TransportSecurity",
+            "JournalFile", "TransportSecurity",
         ],
         // A name lookup may still be running when the application unloads the library.
         linkerSettings: [.unsafeFlags(["-Xlinker", "-znodelete"])]))
@@ -254,7 +255,7 @@ add(
             "CardLists", "CardReaders", "CertificateAuthority", "ClusterModel", "ClusterConfiguration",
             "CProcess", "Failover", "ManagementModel", "ModuleDiscovery", "ManagementClient", "OperationWire",
             "PKCS11", "PasswordHash", "RecoveryKit", "RingLink", "TokenHostLink", "TokenOperations",
-            "TransportSecurity", arguments,
+            "JournalFile", "TransportSecurity", arguments,
         ]))
 
 add(
@@ -344,6 +345,7 @@ add(
         name: "HTTPSSecurityTests",
         dependencies: ["CertificateFixture", "HTTPSSecurity", "TransportSecurity", nioCore, nioSSL]),
     .testTarget(name: "TokenHostLinkTests", dependencies: ["ClusterModel", "WireFormat", "TokenHostLink"]),
+    .testTarget(name: "JournalFileTests", dependencies: ["ClusterModel", "JournalFile", "OperationWire"]),
     .testTarget(name: "RingLinkTests", dependencies: ["RingLink", "CSharedMemory"]))
 
 add(
@@ -357,7 +359,9 @@ add(
     .testTarget(name: "CardListsTests", dependencies: ["CardLists"]),
     .testTarget(
         name: "CoordinatorTests",
-        dependencies: ["ClusterModel", "Coordinator", "ManagementModel", "TransportSecurity", logging]),
+        dependencies: [
+            "ClusterModel", "Coordinator", "ManagementModel", "OperationWire", "TransportSecurity", logging,
+        ]),
     .testTarget(
         name: "ApplicationGatewayTests",
         dependencies: [

@@ -86,11 +86,8 @@ enum ApplicationFramesTarget: FuzzTarget {
         ("channel-key", .channelKey(endpoint: "hsm-a", key: key)),
         ("no-channel-key", .channelKey(endpoint: "hsm-a", key: nil)),
         ("query-lost-call", .queryLostCall(number: 7, endpoint: "hsm-a")),
-        ("accept-patches", .acceptPatches),
-        (
-            "directory-patch",
-            .directoryPatch(DirectoryPatch(baseEpoch: 7, steps: [.init(inserted: [1, 2], copied: 4..<40)]))
-        ),
+        ("follow-directory", .followDirectory(true)),
+        ("directory-notice", .directoryNotice(epoch: 7)),
     ]
 
     static func seeds() throws -> [Seed] {

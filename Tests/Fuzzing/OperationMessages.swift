@@ -22,6 +22,13 @@ enum OperationMessagesTarget: FuzzTarget {
                 hold((try? result.list.encode()) != nil, "a changed list cannot be written")
             }
         }
+        var (changed, policy) = (directory, KeyPolicy())
+        if (try? changed.apply(changes: bytes)) != nil {
+            hold((try? changed.encode()) != nil, "a changed directory cannot be written")
+        }
+        if (try? policy.apply(changes: bytes)) != nil {
+            hold((try? policy.encode()) != nil, "a changed policy cannot be written")
+        }
         switch (input.first ?? 0) % 3 {
         case 0:
             guard let request = try? OperationRequest(decoding: bytes) else { return }
@@ -122,10 +129,17 @@ enum OperationMessagesTarget: FuzzTarget {
         var changes = ObjectListChanges()
         let names = directory.endpoints.map(\.name)
         changes.complete(ObjectListHeader(digest: 1, applied: 1), endpoints: names)
-        let entry = try directory.keys[0].encoded(endpointCount: names.count)
+        var key = Array(directory.keys)[0]
+        let entry = try key.encoded(endpointCount: names.count)
         changes.record(1, from: nil, to: .init(entry, isPrivate: true))
         changes.complete(ObjectListHeader(digest: 2, applied: 2), endpoints: names)
+        var (later, policy) = (directory, KeyPolicy())
+        (later.epoch, later.loginRequired, key.number) = (13, false, 2)
+        later.keys = [key]
+        policy.keys[[1, 2]] = [ObjectAttribute(CKA.SIGN, true)]
         return requests + answers + [
+            Seed(name: "directory-changes", bytes: [2] + (later.changes(since: directory) ?? [])),
+            Seed(name: "policy-changes", bytes: [2] + (policy.changes(since: KeyPolicy()) ?? [])),
             layout, Seed(name: "directory", bytes: [2] + (try directory.encode())),
             Seed(name: "object-changes", bytes: [2] + changes.encoded),
         ]

@@ -16,8 +16,8 @@ package enum ApplicationLinkLimits {
     package static let channelLevel: UInt32 = 0
     /// A node whose status has an entry with this name understands `requestChannel` and `queryLostCall`.
     package static let channels: String = "@channels"
-    /// A node whose status has an entry with this name understands `acceptPatches`.
-    package static let patches: String = "@patches"
+    /// A node whose status has an entry with this name understands `followDirectory`.
+    package static let directoryChanges: String = "@directory-changes"
     /// The most bytes of a direct channel's encoded key.
     static let channelKeyBytes: Int = 64
     /// The length of the random value that identifies an application across its connections.
@@ -100,8 +100,9 @@ package enum ApplicationFrame: Hashable, Sendable {
     /// From the application: its channel ended during this call. The response is a `reply` with
     /// `OperationReply.crashNotice` if the token host has blamed the call for a crash, and otherwise `failed`.
     case queryLostCall(number: UInt64, endpoint: String)
-    /// From the application: it understands `directoryPatch`.
-    case acceptPatches
+    /// From the application: it understands changes to a directory, and whether it wants this node's changes to
+    /// objects as they happen. Otherwise it gets them with the next `synchronize` or change to the header.
+    case followDirectory(Bool)
 
     /// From the node, instead of `welcome`: why the connection is rejected.
     case rejected(reason: String)
@@ -113,12 +114,13 @@ package enum ApplicationFrame: Hashable, Sendable {
     case failed(number: UInt64, ApplicationCallFailure)
     /// From the node: how its token hosts are. Sent when that changes, and as a sign of life.
     case status([ApplicationHostStatus])
-    /// From the node: a piece of its directory (`Directory`), in order. A piece at offset 0 begins anew.
+    /// From the node: a piece of its directory (`Directory`), or of the changes since the last one on this connection,
+    /// in order. A piece at offset 0 begins anew.
     case directory(total: UInt32, offset: UInt32, piece: [UInt8])
     /// From the node: the pre-shared key for one direct channel; nil if the token host accepts none now.
     case channelKey(endpoint: String, key: SecretValue?)
-    /// From the node: how its directory differs from the last one on this connection.
-    case directoryPatch(DirectoryPatch)
+    /// From a node that is not followed: it has a directory with this epoch, whose changes it has not sent.
+    case directoryNotice(epoch: UInt64)
 
     /// What a frame is, by its number on the wire.
     fileprivate enum Kind: UInt8 {
@@ -126,9 +128,12 @@ package enum ApplicationFrame: Hashable, Sendable {
         case call, cancel, failovers, identify, synchronize, ping, retain, goodbye
         // Providers of 0.4.0 use 10 for their channels.
         case requestChannel = 11
-        case queryLostCall, acceptPatches
+        case queryLostCall
+        // 13 and 72 were used for patches to an encoded directory, which nodes no longer offer.
+        case followDirectory = 14
         case welcome = 65
-        case reply, failed, status, directory, rejected, channelKey, directoryPatch
+        case reply, failed, status, directory, rejected, channelKey
+        case directoryNotice = 73
     }
 
     private var kind: Kind {
@@ -145,8 +150,8 @@ package enum ApplicationFrame: Hashable, Sendable {
         case .requestChannel: .requestChannel
         case .queryLostCall: .queryLostCall
         case .channelKey: .channelKey
-        case .acceptPatches: .acceptPatches
-        case .directoryPatch: .directoryPatch
+        case .followDirectory: .followDirectory
+        case .directoryNotice: .directoryNotice
         case .rejected: .rejected
         case .welcome: .welcome
         case .reply: .reply
@@ -173,7 +178,7 @@ package enum ApplicationFrame: Hashable, Sendable {
             writer.write(replyBytes)
             try writer.writeName(endpoint)
             writer.write(request)
-        case .cancel(let number), .synchronize(let number): writer.write(number)
+        case .cancel(let number), .synchronize(let number), .directoryNotice(let number): writer.write(number)
         case .identify(let secret): try writer.writeSecret(secret)
         case .queryLostCall(let number, let endpoint):
             writer.write(number)
@@ -184,10 +189,9 @@ package enum ApplicationFrame: Hashable, Sendable {
             guard bytes.count <= ApplicationLinkLimits.channelKeyBytes else { throw .tooLarge }
             try writer.writeName(endpoint)
             writer.write(bytes)
-        case .ping, .acceptPatches: break
-        case .directoryPatch(let patch): try patch.encode(into: &writer)
+        case .ping: break
         case .retain(let text), .rejected(let text), .requestChannel(let text): try writer.writeName(text)
-        case .goodbye(let isFinal): writer.write(isFinal)
+        case .goodbye(let flag), .followDirectory(let flag): writer.write(flag)
         case .failovers(let endpoint, let count):
             try writer.writeName(endpoint)
             writer.write(count)
@@ -243,8 +247,8 @@ package enum ApplicationFrame: Hashable, Sendable {
             self = .channelKey(endpoint: endpoint, key: bytes.isEmpty ? nil : SecretValue(moving: &bytes))
         case .synchronize: self = .synchronize(number: try reader.uint64())
         case .ping: self = .ping
-        case .acceptPatches: self = .acceptPatches
-        case .directoryPatch: self = .directoryPatch(try DirectoryPatch(from: &reader))
+        case .followDirectory: self = .followDirectory(try reader.bool())
+        case .directoryNotice: self = .directoryNotice(epoch: try reader.uint64())
         case .retain: self = .retain(endpoint: try reader.name())
         case .goodbye: self = .goodbye(isFinal: try reader.bool())
         case .rejected: self = .rejected(reason: try reader.name())

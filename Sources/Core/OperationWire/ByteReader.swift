@@ -45,23 +45,13 @@ package struct ByteReader {
         return [UInt8](slice)
     }
 
-    /// Passes over the next bytes if they are these.
-    mutating func skip(ifEqualTo other: UnsafeRawBufferPointer) -> Bool {
-        guard other.count <= remaining else { return false }
-        // Comparing words is several times faster than comparing bytes.
-        let words: Int = other.count / 8
-        for word in 0..<words
-        where bytes.loadUnaligned(fromByteOffset: offset + word * 8, as: UInt64.self)
-            != other.loadUnaligned(fromByteOffset: word * 8, as: UInt64.self)
-        {
-            return false
-        }
-        guard (words * 8..<other.count).allSatisfy({ bytes[offset + $0] == other[$0] }) else { return false }
-        offset += other.count
-        return true
+    /// The next bytes, without copying them.
+    mutating func slice(_ count: Int) throws(WireError) -> UnsafeRawBufferPointer {
+        guard count <= remaining else { throw .truncated }
+        defer { offset += count }
+        return UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count])
     }
 
-    /// Reads a length of four bytes and as many bytes of UTF-8.
     package mutating func text(limit: Int) throws(WireError) -> String {
         let raw = try bytes(limit: limit)
         // Every call names its endpoint, and general validation is slow.

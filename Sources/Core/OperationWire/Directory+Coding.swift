@@ -16,7 +16,7 @@ extension Directory {
 
     /// The file in consecutive pieces. The first one includes the checksum.
     /// - Parameter entries: Further keys, which precede `keys`.
-    package func encode(with entries: inout EncodedEntries) throws(WireError) -> [[UInt8]] {
+    func encode(with entries: inout EncodedEntries) throws(WireError) -> [[UInt8]] {
         guard endpoints.count <= DirectoryLimits.endpoints,
             keys.count + entries.count <= DirectoryLimits.keys,
             mechanisms.count <= DirectoryLimits.mechanisms
@@ -38,7 +38,7 @@ extension Directory {
             body.write(mechanism.maximumKeySize)
             body.write(mechanism.flags)
         }
-        var keys = keys
+        var keys: [Key] = Array(keys)
         for object in partitionObjects {
             keys.append(try Key(carrying: object, endpointCount: endpoints.count))
         }
@@ -62,21 +62,15 @@ extension Directory {
         return [body.bytes] + entries.pieces + [rest.bytes]
     }
 
-    /// Reads the bytes of a directory file.
-    /// - Parameters:
-    ///   - bytes: Memory that nobody else can change.
-    ///   - headerOnly: Skips the keys and the checksum, for a reader that only passes the file on.
-    package init(decoding bytes: UnsafeRawBufferPointer, headerOnly: Bool = false) throws(WireError) {
-        guard bytes.count <= DirectoryLimits.fileBytes + 24 else { throw .tooLarge }
+    /// Reads a directory, and leaves the bytes after it.
+    package init(from outer: inout ByteReader) throws(WireError) {
+        try outer.expect(Self.magic)
+        let length = try outer.uint64()
+        let checksum = try outer.uint64()
+        guard length <= DirectoryLimits.fileBytes else { throw .tooLarge }
+        let bytes: UnsafeRawBufferPointer = try outer.slice(Int(length))
+        guard FNV1a.hash(bytes) == checksum else { throw .damaged }
         var reader = ByteReader(bytes)
-        try reader.expect(Self.magic)
-        let length = try reader.uint64()
-        let checksum = try reader.uint64()
-        guard length <= UInt64(reader.remaining) else { throw .truncated }
-        guard length == UInt64(reader.remaining) else { throw .trailingBytes }
-        guard headerOnly || FNV1a.hash(UnsafeRawBufferPointer(rebasing: bytes[24...])) == checksum else {
-            throw .damaged
-        }
         epoch = try reader.uint64()
         clusterName = try reader.text(limit: DirectoryLimits.textBytes)
         tokenLabel = try reader.text(limit: DirectoryLimits.textBytes)
@@ -87,7 +81,7 @@ extension Directory {
         endpoints = []
         mechanisms = []
         offers = []
-        keys = []
+        self.keys = []
         let endpointCount = try reader.count(limit: DirectoryLimits.endpoints, elementBytes: 28)
         for _ in 0..<endpointCount { endpoints.append(try Endpoint(from: &reader)) }
         let mechanismCount = try reader.count(limit: DirectoryLimits.mechanisms, elementBytes: 32)
@@ -100,8 +94,8 @@ extension Directory {
                     type: type, minimumKeySize: minimum, maximumKeySize: maximum,
                     flags: try reader.uint64()))
         }
-        if headerOnly { return }
         let keyCount = try reader.count(limit: DirectoryLimits.keys, elementBytes: 52)
+        var keys: [Key] = []
         keys.reserveCapacity(keyCount)
         for _ in 0..<keyCount { keys.append(try Key(from: &reader, endpointCount: endpointCount)) }
         try reader.end()
@@ -127,10 +121,12 @@ extension Directory {
             vendorMechanisms = try last.definitions()
             keys.removeLast()
         }
+        var objects: [Key] = []
         for key in keys where key.carriesObject {
-            partitionObjects.append(try key.carriedObject(endpointCount: endpointCount))
+            objects.append(try key.carriedObject(endpointCount: endpointCount))
         }
-        if !partitionObjects.isEmpty { keys.removeAll { $0.carriesObject } }
+        if !objects.isEmpty { keys.removeAll { $0.carriesObject } }
+        (self.keys, partitionObjects) = (KeyTable(keys), KeyTable(objects))
     }
 
     /// The epoch of an encoded directory, without decoding the rest; 0 if the bytes are too few.
@@ -141,7 +137,12 @@ extension Directory {
 
     /// Reads a directory from an array.
     package init(decoding bytes: [UInt8]) throws(WireError) {
-        self = try decodeBytes(bytes) { raw throws(WireError) in try Directory(decoding: raw) }
+        self = try decodeBytes(bytes) { raw throws(WireError) in
+            var reader: ByteReader = ByteReader(raw)
+            let directory: Directory = try Directory(from: &reader)
+            try reader.end()
+            return directory
+        }
     }
 
     fileprivate static func write(

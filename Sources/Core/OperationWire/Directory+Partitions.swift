@@ -29,19 +29,22 @@ extension Directory {
 
     package func slot(_ number: SlotNumber) -> Slot? { slots.first { $0.number == number } }
 
-    /// Its objects, with replica positions that refer to another list of endpoints.
-    package func keys(for others: [Endpoint]) -> [Key] {
-        let positions: [Int?] = endpoints.map { own in others.firstIndex { $0.name == own.name } }
-        guard positions.indices.contains(where: { positions[$0] != $0 }) else { return keys }
-        return keys.map { key in
-            var key = key
-            key.replicas = key.replicas.compactMap { replica in
-                positions[Int(replica.endpoint)].map {
-                    Key.Replica(endpoint: UInt32($0), identifier: replica.identifier)
-                }
+    /// The position of each endpoint in another list of endpoints.
+    package func positions(in others: [Endpoint]) -> [Int?] {
+        endpoints.map { own in others.firstIndex { $0.name == own.name } }
+    }
+}
+
+extension Directory.Key {
+    /// The key with its replicas at other positions. A replica whose endpoint has none is omitted.
+    package func moving(to positions: [Int?]) -> Directory.Key {
+        var key: Directory.Key = self
+        key.replicas = replicas.compactMap { replica in
+            positions[Int(replica.endpoint)].map {
+                Replica(endpoint: UInt32($0), identifier: replica.identifier)
             }
-            return key
         }
+        return key
     }
 }
 

@@ -27,14 +27,13 @@ package struct Directory: Hashable, Sendable {
     /// All mechanisms that any endpoint in service has, in ascending order, and who has them; empty where all have the
     /// same.
     package var offers: [Offer]
-    /// In the order of their numbers.
-    package var keys: [Key]
+    package var keys: KeyTable
     /// Nil in the directory of a node that does not relay calls.
     package var topology: RouteTopology?
     /// Includes the default partition only if its private objects are omitted from `keys`.
     package var slots: [Slot] = []
-    /// The public objects of those other partitions that list them, in the order of their numbers.
-    package var partitionObjects: [Key] = []
+    /// The public objects of those other partitions that list them.
+    package var partitionObjects: KeyTable = []
     /// Nil in the directory of an older node, whose cluster checks no results.
     package var resultChecks: ResultChecks?
     /// The definitions in force. Nil in the directory of an older node, whose token hosts lack the general encoding.
@@ -244,7 +243,7 @@ package struct Directory: Hashable, Sendable {
         self.endpoints = endpoints
         self.mechanisms = mechanisms
         self.offers = offers
-        self.keys = keys
+        self.keys = KeyTable(keys)
     }
 }
 
@@ -277,6 +276,8 @@ package enum DirectoryLimits {
     package static let keyNumber: UInt64 = 1 << 40
     /// The most bytes of a name, label or path.
     package static let textBytes = 1_024
+    /// The most bytes of CKA_LABEL from which `Directory.Key.label` is made.
+    package static let labelBytes: Int = textBytes / 4
     /// The most bytes of an endpoint's failure overrides.
     package static let overrideBytes = 65_536
 }
@@ -286,7 +287,9 @@ package enum DirectoryLimits {
 package enum PulsePage {
     /// The file's name in the run directory.
     package static let fileName = "pulse"
-    /// The directory's file name in the run directory.
+    /// The name of the directory's journal in the run directory.
+    package static let journalFileName: String = "directory-journal"
+    /// The name of the whole directory, which older nodes write and older providers read.
     package static let directoryFileName = "directory"
     /// The name of the gateway's Unix socket in the run directory.
     package static let gatewayFileName = "gateway"

@@ -1,10 +1,9 @@
 import ClusterModel
 
-// The entries of a directory or a key policy in their encoded form. A node encodes an entry only when it changes, and
-// writes the file from a few large blocks.
+// The entries of a directory in their encoded form, as a few large blocks.
 
 /// Encoded entries in the order of their numbers.
-package struct EncodedEntries: Sendable {
+struct EncodedEntries: Sendable {
     private struct Block {
         var bytes: [UInt8] = []
         var entries: [(number: UInt64, length: Int)] = []
@@ -32,24 +31,16 @@ package struct EncodedEntries: Sendable {
 
     private static let numbersInBlock: UInt64 = 512
     private var blocks: [UInt64: Block] = [:]
-    package private(set) var count = 0
-
-    package init() {}
+    private(set) var count = 0
 
     /// Adds, replaces or removes an entry. Returns whether that changed anything.
     @discardableResult
-    package mutating func set(_ bytes: [UInt8]?, at number: UInt64) -> Bool {
+    mutating func set(_ bytes: [UInt8]?, at number: UInt64) -> Bool {
         let place = number / Self.numbersInBlock
         let change = blocks[place, default: Block()].set(bytes, at: number)
         if blocks[place]?.entries.isEmpty == true { blocks[place] = nil }
         count += change ?? 0
         return change != nil
-    }
-
-    package subscript(number: UInt64) -> [UInt8]? {
-        guard let block = blocks[number / Self.numbersInBlock] else { return nil }
-        let (_, range, exists): (Int, Range<Int>, Bool) = block.place(of: number)
-        return exists ? Array(block.bytes[range]) : nil
     }
 
     var byteCount: Int { blocks.values.reduce(0) { $0 + $1.bytes.count } }

@@ -50,7 +50,7 @@ extension KeyPolicy {
     private static let makesIdentifier: [UInt8] = Array("other makes".utf8)
     private static func accessIdentifier(_ part: Int) -> [UInt8] { Array("access \(part)".utf8) }
 
-    func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
+    private func storedIdentifier(_ identifier: [UInt8], _ rules: [ObjectAttribute]) -> [UInt8] {
         let isGuarded =
             !access.isEmpty
             || rules.contains {
@@ -61,7 +61,7 @@ extension KeyPolicy {
 
     /// `keys`, and the members that the file stores in the same form so that older token hosts skip them.
     var storedEntries: [([UInt8], [ObjectAttribute])] {
-        var entries: [([UInt8], [ObjectAttribute])] = keys.map { (storedIdentifier($0, $1), $1) }
+        var entries: [([UInt8], [ObjectAttribute])] = keys.all.map { (storedIdentifier($0, $1), $1) }
         if packagesValidSince > 0 {
             entries.append(
                 (
@@ -95,9 +95,8 @@ extension KeyPolicy {
         return entries
     }
 
-    /// Reads one of `storedEntries`, in their order. Returns whether it is one of `keys`.
-    @discardableResult
-    mutating func readEntry(from reader: inout ByteReader) throws(WireError) -> Bool {
+    /// Reads one of `storedEntries`, in their order.
+    mutating func readEntry(from reader: inout ByteReader) throws(WireError) {
         let identifier: [UInt8] = try reader.bytes(limit: OperationLimits.identifierBytes)
         let rules: [ObjectAttribute] = try [ObjectAttribute](from: &reader)
         if let part = rules.value(CKA.VALUE) {
@@ -120,8 +119,6 @@ extension KeyPolicy {
             let isGuarded: Bool =
                 identifier.count > KeyIdentity.byteCount && identifier.starts(with: Self.guardedPrefix)
             keys[isGuarded ? Array(identifier.dropFirst(Self.guardedPrefix.count)) : identifier] = rules
-            return true
         }
-        return false
     }
 }

@@ -28,7 +28,7 @@ package struct KeyPolicy: Hashable, Sendable {
     /// The log index that the policy reflects.
     package var appliedIndex: UInt64 = 0
     /// The uses and restrictions of each key, by CKA_ID on the HSMs. Applications cannot reach any other token object.
-    package var keys: [[UInt8]: [ObjectAttribute]] = [:]
+    package var keys: KeyRuleTable = KeyRuleTable()
     /// Derivation mechanisms that the administrator allows in addition to the built-in ones.
     package var allowedDerivations: [UInt64] = []
     /// The pinned transport keys for which generated session keys are wrapped, by endpoint name.
@@ -57,27 +57,19 @@ package struct KeyPolicy: Hashable, Sendable {
 
     private static let magic = Array("HSMCPOL1".utf8)
 
-    /// The rules of one key, for `EncodedEntries`. The form depends on whether `access` is empty.
-    package func encoded(_ rules: [ObjectAttribute], of identifier: [UInt8]) throws(WireError) -> [UInt8] {
-        var writer = ByteWriter(capacity: 256)
-        writer.write(storedIdentifier(identifier, rules))
-        try rules.encode(into: &writer)
-        return writer.bytes
+    /// Whether a policy with these rules can be written.
+    package static func canEncode(_ rules: [ObjectAttribute]) -> Bool {
+        var writer: ByteWriter = ByteWriter(capacity: 256)
+        return (try? rules.encode(into: &writer)) != nil
     }
 
     /// The content of the policy file.
     package func encode() throws(WireError) -> [UInt8] {
-        try encode(with: EncodedEntries()).reduce(into: [], +=)
-    }
-
-    /// The file in consecutive pieces, with the rules in `further` added to `keys`.
-    package func encode(with further: EncodedEntries) throws(WireError) -> [[UInt8]] {
-        var header = ByteWriter()
-        header.append(Self.magic)
-        header.write(appliedIndex)
         let entries = storedEntries
-        header.write(UInt32(entries.count + further.count))
-        var writer = ByteWriter(capacity: 16_384 + keys.count * 160 + access.count)
+        var writer = ByteWriter(capacity: 16_384 + entries.count * 160 + access.count)
+        writer.append(Self.magic)
+        writer.write(appliedIndex)
+        writer.write(UInt32(entries.count))
         for (identifier, attributes) in entries {
             writer.write(identifier)
             try attributes.encode(into: &writer)
@@ -98,24 +90,22 @@ package struct KeyPolicy: Hashable, Sendable {
         }
         writer.write(storageKey ?? [])
         writer.write(storageKeyRequest?.bytes ?? [])
-        return [header.bytes] + further.pieces + [writer.bytes]
+        return writer.bytes
     }
 
     package init(decoding bytes: [UInt8]) throws(WireError) {
         self = try decodeBytes(bytes) { raw throws(WireError) in
             var reader = ByteReader(raw)
-            return try KeyPolicy(from: &reader) { policy, reader throws(WireError) in
-                try policy.readEntry(from: &reader)
-            }
+            let policy: KeyPolicy = try KeyPolicy(from: &reader)
+            try reader.end()
+            return policy
         }
     }
 
-    init(
-        from reader: inout ByteReader, entry: (inout KeyPolicy, inout ByteReader) throws(WireError) -> Void
-    ) throws(WireError) {
+    package init(from reader: inout ByteReader) throws(WireError) {
         try reader.expect(Self.magic)
         appliedIndex = try reader.uint64()
-        for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) { try entry(&self, &reader) }
+        for _ in 0..<(try reader.count(limit: DirectoryLimits.keys)) { try readEntry(from: &reader) }
         for _ in 0..<(try reader.count(limit: DirectoryLimits.mechanisms)) {
             allowedDerivations.append(try reader.uint64())
         }
@@ -134,6 +124,5 @@ package struct KeyPolicy: Hashable, Sendable {
         let identifier = try reader.bytes(limit: OperationLimits.identifierBytes)
         storageKey = identifier.isEmpty ? nil : identifier
         storageKeyRequest = RequestID(bytes: try reader.bytes(limit: 16))
-        try reader.end()
     }
 }

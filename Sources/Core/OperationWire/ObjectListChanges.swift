@@ -53,7 +53,7 @@ package struct ObjectListChanges: Hashable, Sendable {
 
     /// An encoded object.
     package struct Entry: Sendable {
-        var bytes: [UInt8]
+        package var bytes: [UInt8]
         var isPrivate: Bool
 
         package init(_ bytes: [UInt8], isPrivate: Bool) {
@@ -120,21 +120,17 @@ package struct ObjectListChanges: Hashable, Sendable {
     )? {
         guard list.endpoints.map({ $0.name }) == endpoints else { return nil }
         var (result, sum): (Directory, UInt64) = (list, listChecksum)
-        let numbers: Set<UInt64> = Set(changes.map { $0.number })
-        result.keys.removeAll { key in
-            guard numbers.contains(key.number) else { return false }
-            sum &-= Self.hash(of: key, in: list)
-            return true
-        }
-        for change in changes where !change.entry.isEmpty {
-            guard let key = try? Directory.Key(decoding: change.entry, endpointCount: endpoints.count) else {
-                return nil
-            }
-            result.keys.append(key)
+        for change in changes {
+            if let old = result.keys[number: change.number] { sum &-= Self.hash(of: old, in: list) }
+            result.keys.remove(change.number)
+            guard !change.entry.isEmpty else { continue }
+            guard let key = try? Directory.Key(decoding: change.entry, endpointCount: endpoints.count),
+                key.number == change.number
+            else { return nil }
+            result.keys.insert(key)
             sum &+= FNV1a.hash(change.entry)
         }
         guard sum == checksum else { return nil }
-        result.keys.sort { $0.number < $1.number }
         return (result, sum)
     }
 
@@ -161,11 +157,13 @@ package struct ObjectListChanges: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(WireError) {
         self = try decodeBytes(bytes) { raw throws(WireError) in
             var reader: ByteReader = ByteReader(raw)
-            return try ObjectListChanges(from: &reader)
+            let changes: ObjectListChanges = try ObjectListChanges(from: &reader)
+            try reader.end()
+            return changes
         }
     }
 
-    private init(from reader: inout ByteReader) throws(WireError) {
+    package init(from reader: inout ByteReader) throws(WireError) {
         try reader.expect(Self.magic)
         header = ObjectListHeader(digest: try reader.uint64(), applied: try reader.uint64())
         baseIndex = try reader.uint64()
@@ -180,6 +178,40 @@ package struct ObjectListChanges: Hashable, Sendable {
                     index: try reader.uint64(), number: try reader.uint64(), isPrivate: try reader.bool(),
                     entry: try reader.bytes(limit: Self.byteLimit)))
         }
-        try reader.end()
+    }
+}
+
+// The changes to this value are the number of its entries, and the value itself without the older ones.
+extension ObjectListChanges: Versioned {
+    package func encode() -> [UInt8] { encoded }
+
+    package func changes(since old: ObjectListChanges) -> [UInt8]? {
+        var (newer, result): (ObjectListChanges, ObjectListChanges) = (self, old)
+        newer.changes.removeAll { $0.index <= old.header.applied }
+        result.append(newer, keeping: changes.count)
+        guard result == self else { return nil }
+        var writer: ByteWriter = ByteWriter()
+        writer.write(UInt32(changes.count))
+        writer.append(newer.encoded)
+        return writer.bytes
+    }
+
+    package mutating func apply(changes bytes: [UInt8]) throws(WireError) {
+        let (count, newer): (UInt32, ObjectListChanges) = try decodeBytes(bytes) { raw throws(WireError) in
+            var reader: ByteReader = ByteReader(raw)
+            let parts: (UInt32, ObjectListChanges) = (
+                try reader.uint32(), try ObjectListChanges(from: &reader)
+            )
+            try reader.end()
+            return parts
+        }
+        append(newer, keeping: Int(count))
+    }
+
+    private mutating func append(_ newer: ObjectListChanges, keeping count: Int) {
+        let replaced: Set<UInt64> = Set(newer.changes.map { $0.number })
+        let all: [Change] = changes.filter { !replaced.contains($0.number) } + newer.changes
+        self = newer
+        changes = Array(all.suffix(count))
     }
 }

@@ -64,9 +64,7 @@ final class NodeLink: Sendable {
         var hosts: [(route: RouteName, status: ApplicationHostStatus)] = []
         /// Those of `hosts` whose HSM is saturated.
         var saturated: [RouteName] = []
-        var incoming: [UInt8] = []
-        var incomingTotal = 0
-        var directory: [UInt8]?
+        var directory: ReceivedDirectory = ReceivedDirectory()
         var lastFailure: LinkFailure?
         var isClosed = false
     }
@@ -75,6 +73,9 @@ final class NodeLink: Sendable {
     let secret: [UInt8]
     let state = UnfairMutex(State())
     private let epoch = Atomic<UInt64>(0)
+    private let noticed: Atomic<UInt64> = Atomic(0)
+    private let followableFlag: Atomic<Bool> = Atomic(false)
+    private let followedFlag: Atomic<Bool> = Atomic(false)
     /// Frames are queued.
     let hasOutput = Atomic<Bool>(false)
     private let upFlag = Atomic<Bool>(false)
@@ -105,7 +106,17 @@ final class NodeLink: Sendable {
     /// The epoch of `directory`; 0 while there is none.
     var directoryEpoch: UInt64 { epoch.load(ordering: .acquiring) }
     /// The last directory of this connection.
-    var directory: [UInt8]? { state.withLock { $0.directory } }
+    var directory: Directory? {
+        // Decoding under the lock would delay the calls of other threads.
+        var copy: ReceivedDirectory = state.withLock { $0.directory }
+        defer { state.withLock { $0.directory.keep(decodedBy: copy) } }
+        return copy.decoded()
+    }
+    /// The epoch of the last directory that the node has announced without sending it; 0 for none.
+    var noticedEpoch: UInt64 { noticed.load(ordering: .relaxed) }
+    /// It is up, and its node sends changes to objects only while it is followed.
+    var canBeFollowed: Bool { followableFlag.load(ordering: .relaxed) }
+    var isFollowed: Bool { followedFlag.load(ordering: .relaxed) }
     /// Why the last attempt failed; nil while the link is up.
     var lastFailure: LinkFailure? { state.withLock { $0.lastFailure } }
     /// It is up and not suspiciously silent.
@@ -250,9 +261,21 @@ final class NodeLink: Sendable {
             !dialer.isLocal && state.hosts.contains { $0.status.endpoint == ApplicationLinkLimits.channels }
         upFlag.store(true, ordering: .relaxed)
         if state.hasExtensions { queue(.identify(secret: secret), &state) }
-        if state.hosts.contains(where: { $0.status.endpoint == ApplicationLinkLimits.patches }) {
-            queue(.acceptPatches, &state)
+        if !dialer.isLocal,
+            state.hosts.contains(where: { $0.status.endpoint == ApplicationLinkLimits.directoryChanges })
+        {
+            followableFlag.store(queue(.followDirectory(false), &state), ordering: .relaxed)
         }
+    }
+
+    func setFollowed(_ isWanted: Bool) {
+        state.withLock { state in
+            guard canBeFollowed, isFollowed != isWanted, queue(.followDirectory(isWanted), &state) else {
+                return
+            }
+            followedFlag.store(isWanted, ordering: .relaxed)
+        }
+        flush()
     }
 
     private func take(_ frame: ApplicationFrame, _ state: inout State) throws(WireError) {
@@ -270,10 +293,10 @@ final class NodeLink: Sendable {
             take(NodeCondition(hosts))
             if case .greeting(let stream, _) = state.phase, state.node != nil { open(stream, &state) }
         case .directory(let total, let offset, let piece):
-            try take(directory: piece, offset: Int(offset), total: Int(total), &state)
-        case .directoryPatch(let patch):
-            guard let base = state.directory else { throw .wrongFormat }
-            install(try patch.applied(to: base), &state)
+            try state.directory.take(piece: piece, offset: Int(offset), total: Int(total))
+            epoch.store(state.directory.epoch, ordering: .releasing)
+            noticed.store(0, ordering: .relaxed)
+        case .directoryNotice(let announced): noticed.store(announced, ordering: .relaxed)
         case .channelKey(let endpoint, let key): try dialChannel(to: endpoint, key: key, &state)
         default: throw .wrongFormat
         }
@@ -284,26 +307,6 @@ final class NodeLink: Sendable {
         healthyFlag.store(condition.isHealthy, ordering: .relaxed)
         enforcedIndex.store(condition.policy?.enforced ?? .max, ordering: .relaxed)
         requirement.update(condition)
-    }
-
-    private func take(
-        directory piece: [UInt8], offset: Int, total: Int, _ state: inout State
-    ) throws(WireError) {
-        guard total <= ApplicationLinkLimits.directoryBytes else { throw .tooLarge }
-        if offset == 0 {
-            state.incoming = []
-            state.incomingTotal = total
-        }
-        guard total == state.incomingTotal, offset == state.incoming.count, offset + piece.count <= total
-        else { throw .wrongFormat }
-        state.incoming += piece
-        guard state.incoming.count == total else { return }
-        install(exchange(&state.incoming, with: []), &state)
-    }
-
-    private func install(_ directory: [UInt8], _ state: inout State) {
-        state.directory = directory
-        epoch.store(Directory.epoch(ofEncoded: directory), ordering: .releasing)
     }
 
     /// A token host can answer only the calls that were sent to it.
@@ -342,10 +345,12 @@ final class NodeLink: Sendable {
         state.demands = [:]
         state.pingedAt = nil
         state.calls = []
-        state.incoming = []
         state.hosts = []
         state.silentSince = nil
-        state.directory = nil
+        state.directory = ReceivedDirectory()
+        noticed.store(0, ordering: .relaxed)
+        followableFlag.store(false, ordering: .relaxed)
+        followedFlag.store(false, ordering: .relaxed)
         state.node = nil
         take(NodeCondition())
         epoch.store(0, ordering: .releasing)

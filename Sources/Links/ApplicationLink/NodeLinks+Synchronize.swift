@@ -61,7 +61,9 @@ extension NodeLinks {
             let call = calls.remove(at: position)
             switch take(call) {
             case _ where call.link.precedes(currentLineage): break
-            case .reply([DirectoryFreshness.confirmed.rawValue]): return .confirmed
+            case .reply([DirectoryFreshness.confirmed.rawValue]):
+                follow(call.link)
+                return .confirmed
             case .reply([DirectoryFreshness.outdated.rawValue]): result = .outdated
             case .reply where call.link.policyIndex < requiredPolicyIndex: result = .outdated
             case .reply: if result == .unknown { result = .unconfirmed }

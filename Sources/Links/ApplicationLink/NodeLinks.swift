@@ -52,6 +52,7 @@ package struct NodeCall: Sendable {
 package final class NodeLinks: Sendable {
     /// The local node first.
     let links: [NodeLink]
+    let missingChange: Mutex<MissingChange?> = Mutex(nil)
     private let steppedAt = Atomic<Int64>(.min)
     private let failovers = Mutex<[RouteName: UInt64]>([:])
     private let reportedAt = Atomic<Int64>(.min)
@@ -89,6 +90,7 @@ package final class NodeLinks: Sendable {
         else { return }
         let isUrgent = isExpedited.exchange(false, ordering: .relaxed) || !isReady
         for link in links { link.step(connects: true, isUrgent: isUrgent) }
+        reviewFollowedNode(at: now)
         reportFailovers(now)
         resolveDeferredNames()
     }
@@ -164,8 +166,8 @@ package final class NodeLinks: Sendable {
     /// Changes with the newest directory of any connected node; 0 if there is none.
     package var directoryVersion: UInt64 { newestLink?.directoryEpoch ?? 0 }
 
-    /// That directory, encoded.
-    package var directory: [UInt8]? { newestLink?.directory }
+    /// That directory.
+    package var directory: Directory? { newestLink?.directory }
 
     /// Keeps nodes of a lower lineage out of use, even while they are the only ones connected.
     package func use(lineage: UInt64?) { lineageInUse.store(lineage ?? 0, ordering: .relaxed) }

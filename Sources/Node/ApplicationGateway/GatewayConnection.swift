@@ -51,9 +51,7 @@ final class GatewayConnection {
     private var busySince: Int64 = 0
     private var statusSentAt: Int64 = 0
     private var sentStatus: UInt64 = 0
-    private var sentDirectory: UInt64 = 0
-    private var acceptsPatches: Bool = false
-    private var transfer: (bytes: [UInt8], offset: Int, generation: UInt64)?
+    private var feed: DirectoryFeed = DirectoryFeed()
     /// There is work that no event announces. The first frames may arrive with the handshake.
     private var hasNews = true
 
@@ -85,7 +83,7 @@ final class GatewayConnection {
 
     var watched: WatchedDescriptor {
         WatchedDescriptor(
-            stream.descriptor, forData: !isFull, forRoom: stream.unsentBytes > 0 || transfer != nil)
+            stream.descriptor, forData: !isFull, forRoom: stream.unsentBytes > 0 || feed.isTransferring)
     }
 
     /// It has work in progress that no event on its socket announces.
@@ -174,7 +172,7 @@ final class GatewayConnection {
         self.client = client
         switch frame {
         case .identify: break
-        case .acceptPatches: acceptsPatches = true
+        case .followDirectory(let isFollowed): feed.isFollowed = isFollowed
         case .call:
             guard let call = HostCall(frame, state.settings.limits, at: now), admits(call.number) else {
                 return
@@ -203,7 +201,7 @@ final class GatewayConnection {
             send(.channelKey(endpoint: endpoint, key: key?.encoded))
         case .queryLostCall(let number, let endpoint):
             send(channels.outcome(ofLostCall: number, to: endpoint))
-        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory, .directoryPatch, .channelKey:
+        case .hello, .welcome, .rejected, .reply, .failed, .status, .directory, .directoryNotice, .channelKey:
             throw .wrongFormat
         }
     }
@@ -265,7 +263,7 @@ final class GatewayConnection {
 
     private func answerSynchronizations() {
         for case (let number, .read(let generation, let freshness)) in synchronizations
-        where isLocal || generation <= sentDirectory {
+        where isLocal || generation <= feed.sentGeneration {
             synchronizations[number] = nil
             send(.reply(number: number, reply: [freshness.rawValue]))
         }
@@ -273,23 +271,13 @@ final class GatewayConnection {
 
     private func sendDirectory() {
         guard !isLocal else { return }
-        if acceptsPatches, transfer == nil, sentDirectory + 1 == state.directory.generation,
-            let patch = state.directory.patch
-        {
-            send(.directoryPatch(patch))
-            sentDirectory += 1
-        }
+        var required: UInt64 = 0
+        for case .read(let generation, _) in synchronizations.values { required = max(required, generation) }
         for _ in 0..<Self.piecesPerTurn {
-            if transfer == nil, sentDirectory != state.directory.generation {
-                transfer = (state.directory.bytes, 0, state.directory.generation)
+            guard !isFull, let frame = feed.nextFrame(of: &state.directory, required: required) else {
+                return
             }
-            guard !isFull, let (bytes, offset, generation) = transfer else { return }
-            let end = min(bytes.count, offset + ApplicationLinkLimits.directoryPieceBytes)
-            send(
-                .directory(
-                    total: UInt32(bytes.count), offset: UInt32(offset), piece: Array(bytes[offset..<end])))
-            transfer = end < bytes.count ? (bytes, end, generation) : nil
-            if transfer == nil { sentDirectory = generation }
+            send(frame)
         }
     }
 

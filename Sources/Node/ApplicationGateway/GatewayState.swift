@@ -45,7 +45,7 @@ final class GatewayState {
             endpoint: ApplicationLinkLimits.extensions, isReady: false,
             outstanding: ApplicationLinkLimits.channelLevel)
         let features: [ApplicationHostStatus] = [
-            ApplicationLinkLimits.channels, ApplicationLinkLimits.patches,
+            ApplicationLinkLimits.channels, ApplicationLinkLimits.directoryChanges,
         ]
         .map { ApplicationHostStatus(endpoint: $0, isReady: false, outstanding: 0) }
         let own = [marker] + features + condition.statuses

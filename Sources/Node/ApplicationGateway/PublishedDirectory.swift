@@ -1,31 +1,42 @@
-import Glibc
+import JournalFile
 import OperationWire
 import RingLink
 
-// The directory that this node publishes for the applications of its machine, as the gateway passes it on: the
-// file is looked at a few times a second, and read when another one has taken its place.
+// The directory that this node publishes for the applications of its machine, as the gateway passes it on. Its journal
+// is read when the node announces a change, and otherwise a few times a second.
 
 /// The latest directory. Confined to one thread.
 struct PublishedDirectory {
-    private let path: String
+    /// One directory that the gateway has read.
+    struct Version {
+        /// Counts the directories, from 1.
+        var generation: UInt64
+        var directory: Directory
+    }
+
+    private let runDirectory: String
     private var lookedAt = Int64.min
-    private var seen: [Int] = []
-    /// As it lies in the file; empty while there is none.
-    private(set) var bytes: [UInt8] = []
-    /// Leads from the previous generation to this one; nil if they differ too much.
-    private(set) var patch: DirectoryPatch?
-    /// Counts the directories; 0 for none.
-    private(set) var generation: UInt64 = 0
+    private var journal: JournalReader<Directory> = JournalReader()
+    private var encoder: DirectoryEncoder = DirectoryEncoder()
+    /// What leads to `latest` from each earlier generation, or from 0. It is emptied with each new directory.
+    private var messages: [UInt64: [UInt8]] = [:]
+    private(set) var latest: Version?
+    /// The last generations in which the objects and the header have changed.
+    private var changedAt: (objects: UInt64, header: UInt64) = (0, 0)
     /// The sockets of the token hosts, by endpoint.
     private(set) var sockets: [String: String] = [:]
     /// The endpoints with a token host, in the order of their names.
     private(set) var endpoints: [String] = []
-    /// The token hosts require a login.
-    private(set) var loginRequired = true
 
     private static let lookNanoseconds: Int64 = 25_000_000
+    private static let messageLimit: Int = 4
 
-    init(runDirectory: String) { path = runDirectory + "/" + PulsePage.directoryFileName }
+    init(runDirectory: String) { self.runDirectory = runDirectory }
+
+    /// 0 while there is no directory.
+    var generation: UInt64 { latest?.generation ?? 0 }
+    /// The token hosts require a login.
+    var loginRequired: Bool { latest?.directory.loginRequired ?? true }
 
     /// The next `look` is not skipped.
     mutating func expire() { lookedAt = .min }
@@ -34,19 +45,15 @@ struct PublishedDirectory {
     mutating func look(_ now: Int64) -> Bool {
         guard lookedAt == .min || now - lookedAt >= Self.lookNanoseconds else { return false }
         lookedAt = now
-        var status = stat()
-        guard stat(path, &status) == 0 else { return false }
-        let found = [Int(status.st_ino), status.st_mtim.tv_sec, status.st_mtim.tv_nsec, Int(status.st_size)]
-        guard found != seen, let read = read(),
-            let directory = read.withUnsafeBytes({ try? Directory(decoding: $0, headerOnly: true) })
-        else {
+        guard journal.update(runDirectory: runDirectory) == .changed, let directory = journal.value else {
             return false
         }
-        seen = found
-        patch = DirectoryPatch(from: bytes, to: read)
-        bytes = read
-        generation += 1
-        loginRequired = directory.loginRequired
+        let (old, next): (Directory?, UInt64) = (latest?.directory, generation + 1)
+        (latest, messages) = (Version(generation: next, directory: directory), [:])
+        if directory.keys != old?.keys || directory.partitionObjects != old?.partitionObjects {
+            changedAt.objects = next
+        }
+        if directory.header != old?.header { changedAt.header = next }
         sockets = [:]
         for endpoint in directory.endpoints where !endpoint.socketPath.isEmpty {
             sockets[endpoint.name] = endpoint.socketPath
@@ -55,22 +62,28 @@ struct PublishedDirectory {
         return true
     }
 
-    private func read() -> [UInt8]? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
-        var status = stat()
-        guard fstat(descriptor, &status) == 0, status.st_size <= ApplicationLinkLimits.directoryBytes else {
-            return nil
-        }
-        let size = Int(status.st_size)
-        return [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-            while count < size {
-                let got = Glibc.read(descriptor, buffer.baseAddress?.advanced(by: count), size - count)
-                if got < 0, errno == EINTR { continue }
-                guard got > 0 else { return }
-                count += got
+    /// Whether the changes since a generation are ones that an application can get from another node instead.
+    func areChangesOptional(since generation: UInt64) -> Bool {
+        changedAt.objects > generation && changedAt.header <= generation
+    }
+
+    /// The changes since an earlier version if they can be expressed, and otherwise the whole directory. Nil if that
+    /// is more than a link carries.
+    mutating func message(since old: Version?) -> [UInt8]? {
+        guard let directory = latest?.directory else { return nil }
+        let base: UInt64 = old?.generation ?? 0
+        if messages[base] == nil {
+            var bytes: [UInt8]?
+            if let old {
+                bytes = directory.changes(since: old.directory)
+            } else {
+                bytes = try? encoder.encode(directory).reduce(into: [], +=)
             }
+            if bytes?.count ?? 0 > ApplicationLinkLimits.directoryBytes { bytes = nil }
+            if bytes == nil, old != nil { return message(since: nil) }
+            if messages.count >= Self.messageLimit { messages = messages.filter { $0.key == 0 } }
+            messages[base] = bytes ?? []
         }
+        return messages[base].flatMap { $0.isEmpty ? nil : $0 }
     }
 }

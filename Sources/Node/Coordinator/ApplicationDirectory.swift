@@ -117,7 +117,7 @@ extension DirectoryPublisher {
 
     private static func label(_ attributes: [ObjectAttribute]) -> String {
         String(
-            decoding: (attributes.value(CKA.LABEL) ?? []).prefix(DirectoryLimits.textBytes / 4),
+            decoding: (attributes.value(CKA.LABEL) ?? []).prefix(DirectoryLimits.labelBytes),
             as: UTF8.self)
     }
 

@@ -3,20 +3,21 @@ import ClusterModel
 import Dispatch
 import Failover
 import Glibc
+import JournalFile
 import KeyCatalog
 import Logging
 import NodeCore
 import OperationWire
 import TokenHostLink
 
-// What this node tells the applications of its machine: a file with the endpoints, the keys and the
-// mechanisms, and a mapped page whose counter says that the file has changed. Both stay when the node stops,
+// What this node tells the applications of its machine: a journal with the endpoints, the keys and the
+// mechanisms, and a mapped page whose counter says that it has changed. Both stay when the node stops,
 // so that applications go on with the last view. The node's queue only compares; a queue of its own writes.
 
 /// Publishes the directory of one node. `consider` is called on the node's queue.
 final class DirectoryPublisher: @unchecked Sendable {
     // Safe: `inputs`, `tracker`, `published`, `previous` and `lineage` are touched only on the node's queue; `pulse`,
-    // `epoch`, `lists` and `isWritten` only on `writing`, which is serial.
+    // `epoch`, `lists`, `journal`, `wholeFile` and `isWritten` only on `writing`, which is serial.
 
     /// What a directory is made of, as far as it changes. Cards are in none. Tables that nobody has changed are
     /// compared by their place in memory.
@@ -31,6 +32,7 @@ final class DirectoryPublisher: @unchecked Sendable {
         var configuredVendors: [[String]]
         var topology: RouteTopology
         var partitions: PartitionRegistry
+        var hasOlderNodes: Bool
 
         init(_ node: Node) {
             (keys, objects, endpoints) = (
@@ -43,6 +45,7 @@ final class DirectoryPublisher: @unchecked Sendable {
             configuredVendors = node.allEndpointNames.map { node.configuredVendors(of: $0) }
             topology = RouteTopology(node)
             partitions = node.catalog.partitions
+            hasOlderNodes = !node.members(olderThan: CatalogCommand.listDigestVersion).isEmpty
         }
     }
 
@@ -65,6 +68,8 @@ final class DirectoryPublisher: @unchecked Sendable {
     private var epoch: UInt64 = 0
     private var isWritten = false
     private var lists: ObjectListFiles
+    private var journal: JournalWriter<Directory>
+    private let wholeFile: WholeDirectoryFile
     private var isConfirmed = false
     private let onWritten: @Sendable () -> Void
 
@@ -76,9 +81,15 @@ final class DirectoryPublisher: @unchecked Sendable {
         policy = KeyPolicyPublisher(configuration: configuration, queue: writing, logger: logger)
         self.onWritten = onWritten
         runDirectory = configuration.stateDirectory + "/run"
-        previous = try? Directory(
-            decoding: SystemFile.read(
-                runDirectory + "/" + PulsePage.directoryFileName, bound: DirectoryLimits.fileBytes))
+        var reader: JournalReader<Directory> = JournalReader()
+        reader.update(runDirectory: runDirectory)
+        previous = reader.value
+        journal = JournalWriter(
+            path: runDirectory + "/" + PulsePage.journalFileName, mode: StateDirectory.sharedFile)
+        let wholePath: String = runDirectory + "/" + PulsePage.directoryFileName
+        wholeFile = WholeDirectoryFile(path: wholePath, queue: writing) {
+            Self.log($0, wholePath, to: logger)
+        }
         lists = ObjectListFiles(runDirectory: runDirectory)
         previous = previous.map(lists.joined)
         published = previous
@@ -106,6 +117,7 @@ final class DirectoryPublisher: @unchecked Sendable {
         }
         let now = Inputs(node)
         guard now != inputs else { return }
+        let hasNewDigests: Bool = now.hasOlderNodes != inputs?.hasOlderNodes
         inputs = now
         // Applications hear nothing of an endpoint that is only tried out.
         let names = node.allEndpointNames.filter { node.catalog.endpoints[$0]?.takesPart != false }
@@ -129,13 +141,17 @@ final class DirectoryPublisher: @unchecked Sendable {
         }
         // Key states are not part of the directory.
         let isNew = directory != published || changes.isComplete
-        guard isNew || !changes.entries.isEmpty || changes.keys.contains(where: { $0.state != .pending })
+        guard
+            isNew || hasNewDigests || !changes.entries.isEmpty
+                || changes.keys.contains(where: { $0.state != .pending })
         else { return }
         board.publish(directory, changes)
         published = directory
         let applied = node.appliedIndex
         writing.async { [directory, changes] in
-            if self.lists.apply(changes, to: directory) || isNew || !self.isWritten {
+            if self.lists.apply(changes, to: directory, hasOlderNodes: now.hasOlderNodes) || isNew
+                || !self.isWritten
+            {
                 self.write(directory, applied: applied)
             }
         }
@@ -163,11 +179,11 @@ final class DirectoryPublisher: @unchecked Sendable {
         isConfirmed = true
         endCatchingUp()
         consider(node)
-        writing.async { completion(self.isWritten) }
+        writing.async { completion(self.isWritten && self.wholeFile.writeIfOpened()) }
     }
 
     /// Waits until all is written.
-    func flush() { writing.sync {} }
+    func flush() { writing.sync { _ = wholeFile.flush() } }
 
     private func write(_ directory: Directory, applied: LogIndex) {
         isWritten = false
@@ -175,20 +191,20 @@ final class DirectoryPublisher: @unchecked Sendable {
         directory.epoch = Directory.epoch(after: epoch, applied: applied.rawValue)
         // Readers notice only an epoch that differs from the last one.
         if directory.epoch == pulse?.epoch { directory.epoch += 1 }
-        let path = runDirectory + "/" + PulsePage.directoryFileName
         do {
             try lists.write(&directory)
-            try SystemFile.replace(
-                path, with: try directory.encode(with: &lists.shared), mode: StateDirectory.sharedFile)
-        } catch {
-            return logger.error(
-                "the directory for applications cannot be written to \(path): \(error). Check stateDirectory and its permissions."
-            )
-        }
+            try journal.write(directory)
+        } catch { return Self.log(error, journal.path, to: logger) }
         epoch = directory.epoch
-        isWritten = true
+        isWritten = wholeFile.publish(directory)
         pulse?.announce(epoch)
         onWritten()
+    }
+
+    private static func log(_ error: any Error, _ path: String, to logger: Logger) {
+        logger.error(
+            "the directory for applications cannot be written to \(path): \(error). Check stateDirectory and its permissions."
+        )
     }
 
     fileprivate static func problem(_ path: String) -> CoordinatorError {

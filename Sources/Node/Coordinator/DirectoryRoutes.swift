@@ -25,12 +25,11 @@ extension RouteTopology {
 extension Directory {
     /// Takes what comes from the catalog from a directory that knows more of it. The configuration stays this one's.
     mutating func restoreCatalogState(from newer: Directory) {
-        let positions: [Int?] = newer.endpoints.map { other in endpoints.firstIndex { $0.name == other.name }
-        }
+        let positions: [Int?] = newer.positions(in: endpoints)
         for case (let position?, let other) in zip(positions, newer.endpoints) {
             endpoints[position].service = other.service
         }
-        keys = newer.keys(for: endpoints)
+        keys = KeyTable(newer.keys.map { $0.moving(to: positions) })
         slots = newer.slots
         loginRequired = loginRequired || newer.loginRequired
         restoreVendorMechanisms(from: newer, at: positions)

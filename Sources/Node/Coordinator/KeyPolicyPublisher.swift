@@ -1,6 +1,7 @@
 import ClusterConfiguration
 import ClusterModel
 import Dispatch
+import JournalFile
 import KeyCatalog
 import Logging
 import NodeCore
@@ -31,18 +32,24 @@ final class KeyPolicyPublisher: Sendable {
     private let previous: KeyPolicy
     private let packagesValidSince: UInt64
     private let inputs = Mutex<Inputs?>(nil)
-    private let content = Mutex(Content())
-    /// Whether the policy has an access section, on which the form of every entry depends.
-    private let hasAccess = Atomic(false)
+    private let content: Mutex<Content>
     private let hadOtherMakes: Atomic<Bool> = Atomic(false)
     private let indexOnFile = Atomic<UInt64>(0)
 
     private struct Content {
-        /// The policy on file, without the rules in `entries`; nil if the file is out of date.
-        var written: KeyPolicy?
-        var entries = EncodedEntries()
-        /// The number of each key's entry.
-        var places: [OperationID: UInt64] = [:]
+        var journal: JournalWriter<KeyPolicy>
+        var rules: KeyRuleTable = KeyRuleTable()
+        /// The CKA_ID under which each key has rules.
+        var identifiers: [OperationID: [UInt8]] = [:]
+
+        mutating func update(_ key: ManagedKey, _ partitions: PartitionRegistry) {
+            if let former = identifiers.removeValue(forKey: key.operation) { rules[former] = nil }
+            // A key whose rules cannot be encoded gets none, which makes it unusable.
+            guard let identifier = key.generated?.identity.bytes,
+                let new = KeyPolicy.rules(of: key, partitions), KeyPolicy.canEncode(new)
+            else { return }
+            (rules[identifier], identifiers[key.operation]) = (new, identifier)
+        }
     }
 
     /// - Parameter queue: The queue that writes the directory, so that a key's rules are published before the key.
@@ -52,8 +59,8 @@ final class KeyPolicyPublisher: Sendable {
         self.queue = queue
         self.logger = logger
         self.configuration = configuration
-        previous =
-            (try? KeyPolicy(decoding: SystemFile.read(path, bound: DirectoryLimits.fileBytes))) ?? KeyPolicy()
+        content = Mutex(Content(journal: JournalWriter(path: path)))
+        previous = JournalReader<KeyPolicy>.read(path) ?? KeyPolicy()
         indexOnFile.store(previous.appliedIndex, ordering: .relaxed)
         // Turning failover on again must not bring back the packages that turning it off has invalidated.
         packagesValidSince =
@@ -85,23 +92,21 @@ final class KeyPolicyPublisher: Sendable {
         policy.hadOtherMakes = hadOtherMakes.load(ordering: .relaxed)
         guard !current.isCatchingUp else {
             // An older catalog would lack keys, and would restore users and permissions that were removed.
-            (policy.keys, policy.access) = (previous.keys, previous.access)
+            policy.access = previous.access
             policy.declaredMechanisms = previous.declaredMechanisms
             policy.faultyEndpoints = previous.faultyEndpoints
             return queue.async { [self, policy] in
-                write(policy, [], current.partitions, isComplete: false, applied: previous.appliedIndex)
+                write(policy, applied: previous.appliedIndex, withdrawal: 0) { $0.rules = previous.keys }
             }
         }
-        let hadAccess = hasAccess.exchange(!policy.access.isEmpty, ordering: .relaxed)
-        let isContinuation =
-            hadAccess != policy.access.isEmpty && former?.isCatchingUp == false
-            && former?.partitions == current.partitions
+        let isContinuation = former?.isCatchingUp == false && former?.partitions == current.partitions
         let changed = isContinuation ? catalog.keyIndex.journal.changes(since: former?.keys) : nil
         let keys = changed?.compactMap { catalog.keys[$0] } ?? Array(catalog.keys.values)
         queue.async { [self, policy] in
-            // The index on file must show every withdrawal, even one that changes no rule.
-            if writtenIndex < current.withdrawal { content.withLock { $0.written = nil } }
-            write(policy, keys, current.partitions, isComplete: changed == nil, applied: applied)
+            write(policy, applied: applied, withdrawal: current.withdrawal) { content in
+                if changed == nil { content = Content(journal: content.journal) }
+                for key in keys { content.update(key, current.partitions) }
+            }
         }
     }
 
@@ -110,27 +115,18 @@ final class KeyPolicyPublisher: Sendable {
 
     var isCatchingUp: Bool { inputs.withLock { $0?.isCatchingUp == true } }
 
+    /// - Parameter withdrawal: The index on file must show every withdrawal, even one that changes no rule.
     private func write(
-        _ policy: KeyPolicy, _ keys: [ManagedKey], _ partitions: PartitionRegistry, isComplete: Bool,
-        applied: UInt64
+        _ settings: KeyPolicy, applied: UInt64, withdrawal: UInt64, update: (inout Content) -> Void
     ) {
-        var stamped = policy
-        stamped.appliedIndex = applied
         do {
             try content.withLock { content in
-                if isComplete { content = Content() }
-                for key in keys {
-                    let place = content.places[key.operation] ?? UInt64(content.places.count)
-                    content.places[key.operation] = place
-                    // A key whose rules cannot be encoded gets none, which makes it unusable.
-                    let entry = KeyPolicy.rules(of: key, partitions).flatMap {
-                        try? policy.encoded($0, of: key.generated?.identity.bytes ?? [])
-                    }
-                    if content.entries.set(entry, at: place) { content.written = nil }
-                }
-                guard content.written != policy else { return }
-                try SystemFile.replace(path, with: try stamped.encode(with: content.entries))
-                content.written = policy
+                update(&content)
+                var policy: KeyPolicy = settings
+                (policy.keys, policy.appliedIndex) = (content.rules, writtenIndex)
+                guard policy != content.journal.value || writtenIndex < withdrawal else { return }
+                policy.appliedIndex = applied
+                try content.journal.write(policy)
                 indexOnFile.store(applied, ordering: .releasing)
             }
         } catch {

@@ -1,18 +1,25 @@
 import ClusterModel
 import Glibc
+import JournalFile
 import OperationWire
 import RingLink
 import Synchronization
 import TokenHostLink
 
-// The node replaces the file by renaming, so a reader sees a complete policy and detects a new one with stat(2).
+// The policy and the object lists are journal files, so following them costs only the size of each change.
 
 /// The key policy that the node has published. Until the file is readable, no key is usable.
 final class KeyPolicyFile: Sendable {
     private struct State {
         var policy = KeyPolicy()
         var access = ApplicationAccess()
-        var fingerprint: [UInt64]?
+    }
+
+    private struct List {
+        var journal: JournalReader<PublishedObjectList> = JournalReader()
+        /// The encoded list with and without its private objects. Both are dropped when the journal changes.
+        var whole: [UInt8]?
+        var publicPart: [UInt8]?
     }
 
     private static let refreshNanoseconds: Int64 = 100_000_000
@@ -22,10 +29,9 @@ final class KeyPolicyFile: Sendable {
 
     private let path: String
     private let state = UnfairMutex(State())
-    private let lists = Mutex<[SlotNumber: (fingerprint: [UInt64]?, bytes: [UInt8])]>([:])
-    /// Each is valid while its header is that of the partition's object list.
-    private let publicLists = Mutex<[SlotNumber: [UInt8]]>([:])
-    private let reloading: Mutex<KeyPolicyDecoder> = Mutex(KeyPolicyDecoder())
+    private let lists: Mutex<[SlotNumber: List]> = Mutex([:])
+    private let listChanges: Mutex<[SlotNumber: JournalReader<ObjectListChanges>]> = Mutex([:])
+    private let reloading: Mutex<JournalReader<KeyPolicy>> = Mutex(JournalReader())
     private let nextRefresh = Atomic<Int64>(.min)
     private let required = Atomic<UInt64>(0)
     private let loaded = Atomic<UInt64>(0)
@@ -60,39 +66,45 @@ final class KeyPolicyFile: Sendable {
     /// The encoded changes to a partition's object list after a log index; empty if they are not known.
     func objectChanges(of slot: SlotNumber, after index: UInt64, isPublic: Bool) -> [UInt8] {
         let file: String = directory + ObjectListChanges.fileName(slot)
-        let recent: ObjectListChanges? = try? ObjectListChanges(
-            decoding: SystemFile.read(file, bound: ObjectListHeader.pageBytes))
+        let recent: ObjectListChanges? = listChanges.withLock { journals in
+            var journal: JournalReader<ObjectListChanges> =
+                journals.removeValue(forKey: slot) ?? JournalReader()
+            guard journal.update(from: file).isCurrent else { return nil }
+            journals[slot] = journal
+            return journal.value
+        }
         return recent?.changes(after: index, isPublic: isPublic)?.encoded ?? []
     }
 
     /// The object list of a partition, which the node writes next to the policy.
     func objectList(of slot: SlotNumber) -> [UInt8]? {
-        let file = directory + ObjectListHeader.fileName(slot)
-        let fingerprint = SystemFile.fingerprint(String(file))
-        return lists.withLock { lists in
-            if let known = lists[slot], known.fingerprint == fingerprint { return known.bytes }
-            lists[slot] = (try? SystemFile.read(String(file), bound: DirectoryLimits.fileBytes)).map {
-                (fingerprint, $0)
-            }
-            return lists[slot]?.bytes
+        withList(of: slot) { list in
+            list.whole = list.whole ?? (try? list.journal.value?.encode())
+            return list.whole
         }
     }
 
     /// The object list of a partition without its private objects.
     func publicObjectList(of slot: SlotNumber) -> [UInt8]? {
-        publicLists.withLock { lists -> [UInt8]? in
-            guard let whole = objectList(of: slot), whole.count > ObjectListHeader.bytes else {
-                lists[slot] = nil
-                return nil
+        withList(of: slot) { list in
+            if list.publicPart == nil, var part = list.journal.value {
+                part.content.keys = KeyTable(part.content.keys.filter { !$0.flags.contains(.isPrivate) })
+                list.publicPart = try? part.encode()
             }
-            let header = Array(whole.prefix(ObjectListHeader.bytes))
-            if let known = lists[slot], known.starts(with: header) { return known }
-            guard var content = try? Directory(decoding: Array(whole.dropFirst(header.count))) else {
-                return nil
-            }
-            content.keys.removeAll { $0.flags.contains(.isPrivate) }
-            lists[slot] = (try? content.encode()).map { header + $0 }
-            return lists[slot]
+            return list.publicPart
+        }
+    }
+
+    /// Nil if the list cannot be read.
+    private func withList(of slot: SlotNumber, _ body: (inout List) -> [UInt8]?) -> [UInt8]? {
+        lists.withLock { lists in
+            var list: List = lists.removeValue(forKey: slot) ?? List()
+            let outcome: JournalOutcome = list.journal.update(
+                from: directory + ObjectListHeader.fileName(slot))
+            guard outcome.isCurrent else { return nil }
+            if outcome == .changed { (list.whole, list.publicPart) = (nil, nil) }
+            defer { lists[slot] = list }
+            return body(&list)
         }
     }
 
@@ -110,14 +122,14 @@ final class KeyPolicyFile: Sendable {
     /// Reads the file if it has changed. Other threads keep using the previous policy meanwhile.
     func reload() -> KeyPolicy {
         nextRefresh.store(RingClock.now() + Self.refreshNanoseconds, ordering: .relaxed)
-        reloading.withLock { decoder in
-            let fingerprint = SystemFile.fingerprint(path)
-            guard state.withLock({ $0.fingerprint != fingerprint }),
-                let policy = try? decoder.decode(
-                    SystemFile.read(path, bound: DirectoryLimits.fileBytes)),
-                let access = try? ApplicationAccess(decoding: policy.access)
+        reloading.withLock { journal in
+            guard journal.update(from: path) == .changed, let policy = journal.value else { return }
+            let old: State = state.withLock { $0 }
+            guard
+                let access = policy.access == old.policy.access
+                    ? old.access : try? ApplicationAccess(decoding: policy.access)
             else { return }
-            state.withLock { $0 = State(policy: policy, access: access, fingerprint: fingerprint) }
+            state.withLock { $0 = State(policy: policy, access: access) }
             loaded.store(policy.appliedIndex, ordering: .releasing)
         }
         return state.withLock { $0.policy }

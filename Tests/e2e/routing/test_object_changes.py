@@ -1,6 +1,8 @@
-"""A change to one token object costs a connected application the size of that object, in every partition."""
+"""A change to one token object costs the nodes and a connected application the size of that object, in every partition."""
 
 import os
+import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -35,7 +37,8 @@ def test_application_receives_only_the_changed_object(cluster, partition):
             return {"bytes": sum(count - before.get(name, 0) for name, count in received_bytes().items())}
 
         assert change()["bytes"] > OBJECT_BYTES
-        assert_within({"bytes": OBJECTS * OBJECT_BYTES // 8}, change)
+        # The object comes from one of the three nodes.
+        assert_within({"bytes": 2 * OBJECT_BYTES}, change)
 
 
 def test_application_sees_changes_that_it_has_missed(cluster):
@@ -55,3 +58,57 @@ def test_application_sees_changes_that_it_has_missed(cluster):
             assert session.labels() == sorted(["first", "second", *labels])
         cluster.json("keys", "move", "first", "--partition", "missed", "--to", "default")
         assert session.labels() == sorted(["second", *labels])
+
+
+def published_bytes(cluster, work):
+    """A lower bound for what node 1 writes to its run directory during `work`."""
+    files = [path for path in (cluster.folder / "node-1/run").iterdir() if path.is_file() and path.suffix != ".new"]
+    with tempfile.TemporaryDirectory(dir=cluster.folder) as links:
+        # A second link keeps a replaced file's inode from being used again.
+        for path in files:
+            os.link(path, Path(links) / path.name)
+        before = {path: path.stat() for path in files}
+        work()
+        after = {path: path.stat() for path in files}
+    return sum(
+        now.st_size - (before[path].st_size if now.st_ino == before[path].st_ino else 0) for path, now in after.items()
+    )
+
+
+@pytest.mark.cluster(nodes=1)
+@pytest.mark.parametrize("partition", ["default", "onboarded"])
+def test_node_writes_only_the_changes_and_they_outlast_it(cluster, partition):
+    slot = None if partition == "default" else cluster.add_partition(partition)
+    whole = cluster.folder / "node-1/run/directory"
+
+    def application():
+        return cluster.module(local=True) if slot else cluster.application(local=True)
+
+    with application() as opened:
+        session = Session(opened, slot, partition) if slot else opened
+        for number in range(OBJECTS):
+            note(session, f"note {number}")
+
+        def change():
+            handle = session.aes("key", TOKEN=True, ENCRYPT=True)
+            session.encrypt(handle)
+            session("C_DestroyObject", handle)
+
+        assert_within({"bytes": OBJECTS * OBJECT_BYTES // 16}, lambda: {"bytes": published_bytes(cluster, change)})
+        if not slot:
+            # An older provider opens this file, has the node confirm a search, and reads it again.
+            note(session, "before an older provider")
+            whole.read_bytes()
+            assert len(session.find("before an older provider")) == 1
+            assert b"before an older provider" in whole.read_bytes()
+            note(session, "after an older provider")
+            assert len(session.find("after an older provider")) == 1
+            assert b"after an older provider" in whole.read_bytes()
+        expected = session.encrypt(session.aes("last", TOKEN=True, ENCRYPT=True))
+        labels = session.labels()
+    for action in ("kill", "node", 1, "--process-only"), ("start", "node", 1):
+        cluster.script(*action)
+        with application() as opened:
+            session = Session(opened, slot, partition) if slot else opened
+            assert session.labels() == labels
+            assert session.encrypt(session.key("last")) == expected

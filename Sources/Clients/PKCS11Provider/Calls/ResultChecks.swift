@@ -28,7 +28,7 @@ extension DirectoryView {
 
     private func masterKey(behind source: KeySource) -> UInt64? {
         switch source {
-        case .token(let number): return masterKeys.contains(number) ? number : nil
+        case .token(let number): return directory.keys.isMasterKey(number) ? number : nil
         case .session(let object):
             let recipe = object.recipe.withLock { $0 }
             if case .copy(.token, _) = recipe { return nil }

@@ -44,13 +44,7 @@ final class DirectoryView: Sendable {
     let usable: EndpointSet
     /// When somebody last looked how the hosts are, in nanoseconds of the network's clock.
     let attendedAt = Atomic<Int64>(.min)
-    /// The numbers of the keys whose results are compared.
-    let masterKeys: Set<UInt64>
     let layouts: MechanismLayouts
-    /// The keys' numbers in ascending order, with their positions.
-    private let numbers: [(number: UInt64, position: Int)]
-    private let byLabel: AttributeIndex
-    private let byIdentifier: AttributeIndex
     private let mechanisms: [UInt64: MechanismDescription]
 
     init(
@@ -64,11 +58,6 @@ final class DirectoryView: Sendable {
         self.routes = routes
         router = table.router
         usable = table.inService
-        let keys: [Directory.Key] = directory.keys
-        numbers = keys.indices.map { (keys[$0].number, $0) }.sorted { $0.0 < $1.0 }
-        masterKeys = Set(keys.lazy.filter { $0.isMasterKey }.map { $0.number })
-        byLabel = AttributeIndex(.label, of: keys)
-        byIdentifier = AttributeIndex(.identifier, of: keys)
         var mechanisms: [UInt64: MechanismDescription] = [:]
         for mechanism in directory.allMechanisms where mechanisms[mechanism.type] == nil {
             mechanisms[mechanism.type] = mechanism
@@ -77,18 +66,18 @@ final class DirectoryView: Sendable {
         layouts = MechanismLayouts(directory)
     }
 
-    private func position(of number: UInt64) -> Int? {
-        var (low, high): (Int, Int) = (0, numbers.count)
-        while low < high {
-            let middle: Int = (low + high) / 2
-            if numbers[middle].number < number { low = middle + 1 } else { high = middle }
+    func key(number: UInt64) -> Directory.Key? { directory.keys[number: number] }
+
+    func keys(label: [UInt8]) -> [Directory.Key] {
+        // Longer labels are shortened in `Directory.Key.label`.
+        guard label.count <= DirectoryLimits.labelBytes else {
+            return directory.keys.filter { $0.hasLabel(label) }
         }
-        return low < numbers.count && numbers[low].number == number ? numbers[low].position : nil
+        return directory.keys.keys(label: String(decoding: label, as: UTF8.self)).filter {
+            $0.hasLabel(label)
+        }
     }
 
-    func key(number: UInt64) -> Directory.Key? { position(of: number).map { directory.keys[$0] } }
-    func positions(label: [UInt8]) -> [Int] { byLabel.positions(of: label) }
-    func positions(identifier: [UInt8]) -> [Int] { byIdentifier.positions(of: identifier) }
     func mechanism(_ type: UInt64) -> MechanismDescription? { mechanisms[type] }
 
     /// The endpoints that list a mechanism.
@@ -96,7 +85,7 @@ final class DirectoryView: Sendable {
 
     /// The endpoints with a verified replica of a key.
     func holders(of number: UInt64) -> EndpointSet {
-        position(of: number).map { table.routes(to: directory.keys[$0]) } ?? EndpointSet()
+        key(number: number).map { table.routes(to: $0) } ?? EndpointSet()
     }
 
     /// What a token key is called on an endpoint; nil when no verified replica stands there.
@@ -123,6 +112,12 @@ final class DirectoryKeeper: Sendable {
         /// The list that was read without a login.
         var publicObjects: ObjectList?
         var endpoints: [String: Endpoint] = [:]
+        var listed: RepositionedKeys = RepositionedKeys()
+        var listedInPublic: RepositionedKeys = RepositionedKeys()
+        /// The slot's objects in the shared directory.
+        var shared: DerivedKeys = DerivedKeys()
+        /// The private objects of an earlier list with newer public ones.
+        var merged: DerivedKeys = DerivedKeys()
     }
     private let transport: any HostTransport
     private let directorySource: any DirectorySource
@@ -184,7 +179,10 @@ final class DirectoryKeeper: Sendable {
     /// Replaces the shared objects with those of the slot.
     private func addObjects(to directory: inout Directory, _ state: inout State) -> ObjectListing {
         if slot != Partition.defaultSlot {
-            directory.keys = directory.partitionObjects.filter { $0.partition == slot }
+            let all: KeyTable = directory.partitionObjects
+            directory.keys = state.shared.table(from: [all]) { number in
+                all[number: number].flatMap { $0.partition == slot ? $0 : nil }
+            }
         }
         guard let description = directory.slot(slot) else {
             (state.objects, state.publicObjects) = (nil, nil)
@@ -201,19 +199,24 @@ final class DirectoryKeeper: Sendable {
             state.objects = ObjectList(
                 header: .init(digest: 0, applied: Directory.applied(in: last.epoch)), content: last)
         }
-        let listed = state.objects?.content?.keys(for: directory.endpoints) ?? []
+        var listed: KeyTable = []
+        if let content = state.objects?.content {
+            listed = state.listed.table(of: content, for: directory.endpoints)
+        }
         if state.objects?.header.isCurrent(for: slot, in: directory) == true {
             directory.keys = listed
             return .complete
         }
         // Public objects can be kept current without a login.
         var listing = ObjectListing(lacksObjects: true)
-        var newer: [Directory.Key]? = directory.keys
+        var newer: KeyTable? = directory.keys
         if !description.listsPublicObjects {
             let list = state.publicObjects
             let isCurrent = list?.header.isCurrent(for: slot, in: directory) == true
             let isNewer = isCurrent || (list?.header.applied ?? 0) >= (state.objects?.header.applied ?? 0)
-            newer = isNewer ? list?.content?.keys(for: directory.endpoints) : nil
+            newer = (isNewer ? list?.content : nil).map {
+                state.listedInPublic.table(of: $0, for: directory.endpoints)
+            }
             listing.lacksPublicObjects = !isCurrent
             listing.hidesPublicObjects = list?.content == nil
         }
@@ -221,9 +224,10 @@ final class DirectoryKeeper: Sendable {
             directory.keys = listed
             return listing
         }
-        directory.keys =
-            (listed.filter { $0.flags.contains(.isPrivate) } + newer.filter { !$0.flags.contains(.isPrivate) })
-            .sorted { $0.number < $1.number }
+        directory.keys = state.merged.table(from: [listed, newer]) { number in
+            if let key = newer[number: number], !key.flags.contains(.isPrivate) { return key }
+            return listed[number: number].flatMap { $0.flags.contains(.isPrivate) ? $0 : nil }
+        }
         return listing
     }
 

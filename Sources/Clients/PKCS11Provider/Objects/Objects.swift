@@ -34,9 +34,8 @@ extension Library {
         // A master key's label is unique and never changes, so a known one needs no round trip.
         let isMasterKey = template.bytes(CKA_LABEL).map { label in
             label.starts(with: KeyLabel.prefix.utf8)
-                && view.positions(label: label).contains { position in
-                    let key = view.directory.keys[position]
-                    return key.number < ApplicationObjectLimits.firstNumber && !key.replicas.isEmpty
+                && view.keys(label: label).contains { key in
+                    key.number < ApplicationObjectLimits.firstNumber && !key.replicas.isEmpty
                 }
         }
         return isMasterKey == true
@@ -50,12 +49,11 @@ extension Library {
     ) throws(Refusal) -> [UInt64] {
         let mayUsePrivate = mayUsePrivate(in: view)
         if !mayUsePrivate, view.listing.hidesPublicObjects { return [] }
-        let keys = view.directory.keys
-        let named: [Int]? =
-            template.bytes(CKA_LABEL).map { view.positions(label: $0) }
-            ?? template.bytes(CKA_ID).map { view.positions(identifier: $0) }
+        let named: [Directory.Key]? =
+            template.bytes(CKA_LABEL).map { view.keys(label: $0) }
+            ?? template.bytes(CKA_ID).map { view.directory.keys.keys(identifier: $0) }
         var handles: [UInt64] = []
-        for key in named?.map({ keys[$0] }) ?? keys
+        for key in named ?? Array(view.directory.keys)
         where (!key.livesOnTokens || !key.replicas.isEmpty || key.flags.contains(.damaged))
             && (mayUsePrivate || !key.flags.contains(.isPrivate))
         {

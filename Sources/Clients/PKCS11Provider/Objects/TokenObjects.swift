@@ -194,7 +194,7 @@ extension Library {
             if mayBeDone, error == .device { unfinished.note(wish, sent, at: now) }
             // Whoever numbers master keys looks at the labels again, and must find the one that was in the way.
             if error.code == CKR_ATTRIBUTE_VALUE_INVALID, let label = request.masterLabel {
-                awaitDirectory { $0.directory.keys.contains { $0.label == label } }
+                awaitDirectory { !$0.directory.keys.keys(label: label).isEmpty }
             }
             throw error
         }

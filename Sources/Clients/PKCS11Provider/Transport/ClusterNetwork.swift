@@ -247,7 +247,7 @@ final class ClusterNetwork: HostTransport, DirectorySource {
                 known.local = (epoch, local.directory() ?? known.local.directory)
             }
             if known.remote.version != version {
-                known.remote = (version, links.directory.flatMap { try? Directory(decoding: $0) })
+                known.remote = (version, links.directory)
             }
             known.newest.consider(
                 local: known.local.directory, remote: known.remote.directory,

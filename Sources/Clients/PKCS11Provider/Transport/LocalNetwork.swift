@@ -3,20 +3,22 @@ internal import CCryptoki
 internal import ClusterModel
 internal import Failover
 internal import Glibc
+internal import JournalFile
 internal import OperationWire
 internal import RingLink
 internal import Synchronization
 internal import TransportSecurity
 
 // The network of a real application: rings to the token hosts, and the directory that the node of this
-// machine publishes. The pulse page is mapped and its counter read at every use; the directory file itself is
+// machine publishes. The pulse page is mapped and its counter read at every use; the journal itself is
 // looked at a few times a second, in case there is no such page or another one has taken its place.
 
 /// The token hosts of this machine.
 final class LocalNetwork: HostTransport, DirectorySource {
     /// The Unix socket of this machine's node.
     let gateway: SocketAddress?
-    private let directoryPath: String
+    private let runDirectory: String
+    private let journal: Mutex<JournalReader<Directory>> = Mutex(JournalReader())
     private let pulse: PulseReader
     private let connections = RingConnections()
     private let isQuiet: Bool
@@ -27,7 +29,7 @@ final class LocalNetwork: HostTransport, DirectorySource {
     /// - Parameter isQuiet: Says nothing when there is no directory, since there is another way.
     init(runDirectory: String, isQuiet: Bool = false) {
         self.isQuiet = isQuiet
-        directoryPath = runDirectory + "/" + PulsePage.directoryFileName
+        self.runDirectory = runDirectory
         gateway = SocketAddress(path: runDirectory + "/" + PulsePage.gatewayFileName)
         pulse = PulseReader(path: runDirectory + "/" + PulsePage.fileName)
     }
@@ -88,32 +90,37 @@ final class LocalNetwork: HostTransport, DirectorySource {
         return polledEpoch.load(ordering: .relaxed) &+ (pulse.epoch() ?? 0) &* 0x9E37_79B9_7F4A_7C15
     }
 
-    /// Another file, or another time of writing, is another epoch.
+    /// Another file, length or time of writing is another epoch.
     func checkDirectory() {
         var status = stat()
-        guard stat(directoryPath, &status) == 0 else { return }
+        guard
+            stat(runDirectory + "/" + PulsePage.journalFileName, &status) == 0
+                || stat(runDirectory + "/" + PulsePage.directoryFileName, &status) == 0
+        else { return }
         let seconds = UInt64(bitPattern: Int64(status.st_mtim.tv_sec))
         let nanoseconds = UInt64(bitPattern: Int64(status.st_mtim.tv_nsec))
         polledEpoch.store(
-            UInt64(status.st_ino) &* 31 &+ nanoseconds &+ seconds &* 1_000_000_007, ordering: .relaxed)
+            UInt64(status.st_ino) &* 31 &+ UInt64(status.st_size) << 32 &+ nanoseconds &+ seconds
+                &* 1_000_000_007, ordering: .relaxed)
     }
 
     func directory() -> Directory? {
-        guard let bytes = HostSystem.contents(of: directoryPath, limit: DirectoryLimits.fileBytes) else {
-            let reason = String(cString: strerror(errno))
+        let (outcome, read) = journal.withLock { ($0.update(runDirectory: runDirectory), $0.value) }
+        switch outcome {
+        case .unreadable(let code):
+            let reason = String(cString: strerror(code))
             return missed("cannot be read (\(reason)); start the node, or let this user read it")
+        case .malformed: return missed("is damaged, or of a newer version than this library")
+        case .changed, .unchanged:
+            isMissed.store(false, ordering: .relaxed)
+            return read
         }
-        guard let read = try? Directory(decoding: bytes) else {
-            return missed("is damaged, or of a newer version than this library")
-        }
-        isMissed.store(false, ordering: .relaxed)
-        return read
     }
 
     /// Says once why there is no token, until there is one.
     private func missed(_ reason: String) -> Directory? {
         if !isMissed.exchange(true, ordering: .relaxed), !isQuiet {
-            Notice.failure("\(directoryPath) \(reason).")
+            Notice.failure("\(runDirectory)/\(PulsePage.directoryFileName) \(reason).")
         }
         return nil
     }

@@ -8,7 +8,7 @@ import RingLink
 import Synchronization
 
 // What the node itself needs to work with the cluster's keys thousands of times a second: the directory that
-// applications have, with indexes, made once for each version of it. Nobody has to ask the node's queue for it.
+// applications have, with its routes, made once for each version of it. Nobody has to ask the node's queue for it.
 
 /// The endpoints and the default partition's keys as of one directory.
 final class KeyView: Sendable {
@@ -16,8 +16,6 @@ final class KeyView: Sendable {
     /// Positions in this view are those of its routes.
     let table: RouteTable
     private let masters: [String: PublishedMaster]
-    private let byNumber: [UInt64: Int]
-    private let byLabel: [String: [Int]]
 
     init(_ published: PublishedKeys, after former: KeyView?) {
         directory = published.directory
@@ -25,25 +23,17 @@ final class KeyView: Sendable {
         table = RouteTable(
             directory, localNode: node, seed: node ?? 0, processors: Processors.count, after: former?.table)
         masters = published.masters
-        var byNumber: [UInt64: Int] = [:]
-        var byLabel: [String: [Int]] = [:]
-        for (position, key) in directory.keys.enumerated() where key.partition == Partition.defaultSlot {
-            byNumber[key.number] = position
-            byLabel[key.label, default: []].append(position)
-        }
-        self.byNumber = byNumber
-        self.byLabel = byLabel
     }
 
     /// The usable master key with this label, if it has replicas.
     func master(_ label: String) -> (key: Directory.Key, algorithm: KeyAlgorithm)? {
-        guard let master = masters[label], let position = byNumber[master.number] else { return nil }
-        return (directory.keys[position], master.algorithm)
+        guard let master = masters[label], let key = directory.keys[number: master.number] else { return nil }
+        return (key, master.algorithm)
     }
 
     /// The keys with this label that may do something.
     func keys(_ label: String, that may: Directory.Key.Flags) -> [Directory.Key] {
-        (byLabel[label] ?? []).map { directory.keys[$0] }.filter { $0.flags.contains(may) }
+        directory.keys.keys(label: label).filter { $0.flags.contains(may) }
     }
 }
 
@@ -64,7 +54,8 @@ final class KeyBoard: Sendable {
     private struct State {
         /// The directory without its keys, while `view` is out of date.
         var header: Directory?
-        var entries: [UInt64: Directory.Key] = [:]
+        /// Those of the default partition.
+        var entries: KeyTable = []
         var masters: [OperationID: (label: String, master: PublishedMaster)] = [:]
         var view: KeyView?
         /// The keys that are not active, by their number in the directory.
@@ -72,12 +63,14 @@ final class KeyBoard: Sendable {
     }
     private let state = Mutex(State())
 
-    /// Takes a new directory over; its indexes are made when somebody asks.
+    /// Takes a new directory over; its routes are computed when somebody asks.
     func publish(_ header: Directory, _ changes: DirectoryChanges) {
         state.withLock { state in
             if changes.isComplete { state = State(view: state.view) }
             state.header = header
-            for (number, entry) in changes.entries { state.entries[number] = entry }
+            for (number, entry) in changes.entries {
+                state.entries.set(entry?.partition == Partition.defaultSlot ? entry : nil, at: number)
+            }
             for key in changes.keys {
                 state.masters[key.operation] = nil
                 if state.inactive[key.handle]?.operation == key.operation { state.inactive[key.handle] = nil }
@@ -100,7 +93,7 @@ final class KeyBoard: Sendable {
     var view: KeyView? {
         state.withLock { state in
             if var directory = state.header.take() {
-                directory.keys = state.entries.keys.sorted().compactMap { state.entries[$0] }
+                directory.keys = state.entries
                 let masters = Dictionary(state.masters.values.map { ($0.label, $0.master) }) { first, _ in
                     first
                 }

@@ -3,6 +3,7 @@
 
 import ArgumentParser
 import Foundation
+import JournalFile
 import OperationWire
 import RingLink
 
@@ -71,10 +72,9 @@ struct Sessions: ParsableCommand {
 
     func run() throws {
         let runDirectory = runDirectory ?? Self.usualDirectory
-        let path = "\(runDirectory)/\(PulsePage.directoryFileName)"
-        guard let data = try? Data(contentsOf: URL(filePath: path)),
-            let directory = try? OperationWire.Directory(decoding: [UInt8](data))
-        else {
+        var journal: JournalReader<OperationWire.Directory> = JournalReader()
+        journal.update(runDirectory: runDirectory)
+        guard let directory = journal.value else {
             CommandFailure.usage(
                 "No node has published a directory file in \(runDirectory.printable).",
                 whatToDo:

@@ -180,7 +180,7 @@ extension ProviderTests {
         func aRepeatedCallGoesOnWithTheRequestWhoseEndStayedUnknown(label: String, requests: Int) throws {
             let application = try Application()
             application.network.change { directory in
-                directory.keys.append(
+                directory.keys.insert(
                     Directory.Key(
                         number: number, objectClass: 4, keyType: 0x1F, label: label, identifier: [],
                         length: 32,

@@ -110,11 +110,11 @@ extension ProviderTests {
             let network = try Stage.network()
             network.change { directory in
                 let pattern = directory.keys[0]
-                directory.keys = (1...10_000).map { number in
+                for number in 1...10_000 {
                     var key = pattern
                     key.number = UInt64(number)
                     key.label = "CMS MK \(number)"
-                    return key
+                    directory.keys.insert(key)
                 }
             }
             let application = try Application(network: network)

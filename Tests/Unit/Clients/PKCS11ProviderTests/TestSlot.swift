@@ -25,9 +25,9 @@ enum TestSlot {
                     serialNumber: directory.tokenSerialNumber, digest: directory.epoch,
                     listsPublicObjects: true)
             ]
-            shared.partitionObjects = directory.keys.filter { !$0.flags.contains(.isPrivate) }
-            for index in shared.partitionObjects.indices {
-                shared.partitionObjects[index].partition = SlotNumber(id)
+            for var key in directory.keys where !key.flags.contains(.isPrivate) {
+                key.partition = SlotNumber(id)
+                shared.partitionObjects.insert(key)
             }
         }
         for host in hosts { host.objectList.withLock { $0 = list } }

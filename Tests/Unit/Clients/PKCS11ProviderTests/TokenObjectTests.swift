@@ -46,7 +46,7 @@ final class ClusterStub: Sendable {
         }
         network.change { directory in
             for number in numbers where !directory.keys.contains(where: { $0.number == number }) {
-                directory.keys.append(
+                directory.keys.insert(
                     Directory.Key(
                         number: number, objectClass: 4, keyType: 0x1F, label: "made", identifier: [1],
                         length: 16, flags: [.sign, .isPrivate, .sensitive],
@@ -136,7 +136,7 @@ extension ProviderTests {
             #expect(
                 withTemplate(use) { cSetAttributeValue(session, handle, $0, $1) } == CKR_ATTRIBUTE_READ_ONLY)
             #expect(stub.ids.count == 1)
-            application.network.change { $0.keys.removeAll { $0.number == self.number } }
+            application.network.change { $0.keys.remove(self.number) }
             #expect(cDestroyObject(session, handle) == CKR_OBJECT_HANDLE_INVALID)
 
             #expect(cDestroyObject(session, 1) == CKR_TOKEN_WRITE_PROTECTED)

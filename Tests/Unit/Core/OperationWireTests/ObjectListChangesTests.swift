@@ -6,6 +6,9 @@ import Testing
 private struct Publisher {
     var keys: [UInt64: Directory.Key] = [:]
     var recent = ObjectListChanges()
+    /// The copy that a token host keeps up to date from the journal.
+    var followed = ObjectListChanges()
+    var snapshots = 0
 
     mutating func publish(_ catalog: [UInt64: Directory.Key], at index: UInt64) throws {
         func entry(_ key: Directory.Key?) throws -> ObjectListChanges.Entry? {
@@ -16,6 +19,12 @@ private struct Publisher {
         }
         keys = catalog
         recent.complete(ObjectListHeader(digest: index, applied: index), endpoints: [])
+        if let changes = recent.changes(since: followed) {
+            try followed.apply(changes: changes)
+        } else {
+            (followed, snapshots) = (try ObjectListChanges(decoding: recent.encoded), snapshots + 1)
+        }
+        #expect(followed == recent)
     }
 
     func list(isPublic: Bool = false) -> Directory {
@@ -58,6 +67,7 @@ private func object(_ number: UInt64, _ label: String, bytes: Int = 0) -> Direct
             #expect(checksum == ObjectListChanges.checksum(of: list))
         }
         #expect(index > 350)
+        #expect(nodes.map(\.snapshots) == [0, 0, 0])
     }
 
     @Test func changesDoNotApplyToAnotherList() throws {

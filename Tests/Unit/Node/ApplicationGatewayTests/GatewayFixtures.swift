@@ -163,11 +163,11 @@ final class GatewayStage {
     func socket(_ index: Int) -> String { "\(folder)/h\(index)" }
 
     func gateway(
-        _ node: UInt64, port: UInt16 = 0, limits: GatewayLimits = GatewayLimits()
+        _ node: UInt64, port: UInt16 = 0, limits: GatewayLimits = GatewayLimits(), run: String? = nil
     ) throws -> ApplicationGateway {
         var settings = GatewaySettings(
             host: "127.0.0.1", port: port, identity: try authority.identity(of: node), clusterName: "test",
-            node: NodeID(node), runDirectory: folder)
+            node: NodeID(node), runDirectory: run ?? folder)
         settings.limits = limits
         let made = try ApplicationGateway(settings: settings, logger: Logger(label: "gateway"))
         try made.start(in: TestPeers.Member(node: NodeID(node), peers: peers))
@@ -176,8 +176,9 @@ final class GatewayStage {
     }
 
     /// Publishes a directory with so many keys.
-    func publish(keys: Int = 3, loginRequired: Bool = true) throws {
-        epoch += 1
+    func publish(keys: Int = 3, loginRequired: Bool = true, applied: UInt64 = 0, in run: String? = nil) throws
+    {
+        epoch = applied == 0 ? epoch + 1 : Directory.epoch(after: 0, applied: applied)
         let directory = Directory(
             epoch: epoch, clusterName: "test", tokenLabel: "test", tokenSerialNumber: "0123456789abcdef",
             loginRequired: loginRequired,
@@ -188,7 +189,7 @@ final class GatewayStage {
                     number: UInt64(number), objectClass: 4, keyType: 0x1F, label: "key \(number)",
                     identifier: [1], length: 32, flags: [.derive], replicas: [])
             })
-        let path = folder + "/" + PulsePage.directoryFileName
+        let path = (run ?? folder) + "/" + PulsePage.journalFileName
         try Data(try directory.encode()).write(to: URL(filePath: path), options: .atomic)
     }
 

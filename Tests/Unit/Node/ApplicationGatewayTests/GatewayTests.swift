@@ -100,7 +100,7 @@ import TransportSecurity
         let stage = try GatewayStage()
         let links = try stage.links()
         defer { links.close() }
-        func keys() -> Int? { links.directory.flatMap { try? Directory(decoding: $0).keys.count } }
+        func keys() -> Int? { links.directory?.keys.count }
         func comes(_ count: Int) -> Bool {
             eventually {
                 links.step()

@@ -108,7 +108,7 @@ extension GatewayTests {
         try stage.publish(keys: 2_000)
         stage.peers.onRead.withLock { $0 = { $0 == NodeID(3) } }
         #expect(links.synchronize(until: soon(), hasLocalNode: false) == .confirmed)
-        #expect(try Directory(decoding: #require(links.directory)).keys.count == 2_000)
+        #expect(links.directory?.keys.count == 2_000)
         stage.peers.onRead.withLock { $0 = { _ in false } }
         #expect(links.synchronize(until: soon(), hasLocalNode: false) == .unconfirmed)
         for gateway in stage.gateways { gateway.stop() }

@@ -22,7 +22,9 @@ enum FloorPlan {
     ]
 
     /// Targets in whose processes others live: guests in an application, without Foundation, Dispatch or concurrency.
-    static let guests: Set<String> = ["PKCS11Provider", "ApplicationLink", "RingLink", "TransportSecurity"]
+    static let guests: Set<String> = [
+        "PKCS11Provider", "ApplicationLink", "JournalFile", "RingLink", "TransportSecurity",
+    ]
 
     /// The targets that make a library safe or hide it; nobody else imports it.
     static let soleImporters: [String: Set<String>] = [

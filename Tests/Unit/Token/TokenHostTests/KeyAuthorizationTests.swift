@@ -59,7 +59,7 @@ import Testing
             let key = try await host.key(1, rules: nil)
             let application = try host.connect()
             #expect(try application.mac(key).returnValue == Number.keyHandleInvalid)
-            try host.publish { $0.keys = [keySpecification(1).identity: [signs], [5]: [signs]] }
+            try host.publish { ($0.keys[keySpecification(1).identity], $0.keys[[5]]) = ([signs], [signs]) }
             #expect(try application.mac(key).returnValue == Number.ok)
 
             let other = try host.connect(as: "web")
@@ -71,7 +71,7 @@ import Testing
             #expect(try application.mac(named).returnValue == Number.keyHandleInvalid)
             #expect(try other.mac(own[0]).returnValue == Number.ok)
 
-            try host.publish { $0.keys = [:] }
+            try host.publish { $0.keys = KeyRuleTable() }
             try await eventually("a destroyed key is unusable") {
                 try application.mac(key).returnValue == Number.keyHandleInvalid
             }

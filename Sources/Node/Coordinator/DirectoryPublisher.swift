@@ -149,6 +149,10 @@ final class DirectoryPublisher: @unchecked Sendable {
         published = directory
         let applied = node.appliedIndex
         writing.async { [directory, changes] in
+            // A partition may have stopped listing its objects. A new writer begins with a snapshot, which lacks them.
+            if changes.isComplete {
+                self.journal = JournalWriter(path: self.journal.path, mode: StateDirectory.sharedFile)
+            }
             if self.lists.apply(changes, to: directory, hasOlderNodes: now.hasOlderNodes) || isNew
                 || !self.isWritten
             {

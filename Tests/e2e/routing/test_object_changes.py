@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from e2e.routing.costs import assert_within, received_bytes
+from e2e.support.commands import eventually
 from e2e.support.session import PASSWORD, Session
 
 OBJECT_BYTES = 4000
@@ -112,3 +113,16 @@ def test_node_writes_only_the_changes_and_they_outlast_it(cluster, partition):
             session = Session(opened, slot, partition) if slot else opened
             assert session.labels() == labels
             assert session.encrypt(session.key("last")) == expected
+
+
+@pytest.mark.cluster(nodes=1)
+def test_objects_that_are_no_longer_listed_leave_the_files_that_applications_can_read(cluster):
+    def files_with_label():
+        files = [cluster.folder / "node-1/run" / name for name in ("directory", "directory-journal")]
+        return sum(b"a private label" in file.read_bytes() for file in files)
+
+    with cluster.application() as session:
+        session.aes("a private label", TOKEN=True, PRIVATE=True)
+    eventually(files_with_label, 2)
+    cluster.json("partitions", "change", "default", "--public-directory", "false")
+    eventually(files_with_label, 0)

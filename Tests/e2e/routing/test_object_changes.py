@@ -1,4 +1,4 @@
-"""A change to one token object costs the nodes and a connected application the size of that object, in every partition."""
+"""A change to one token object costs the nodes and the applications the size of that object, in every partition."""
 
 import os
 import tempfile

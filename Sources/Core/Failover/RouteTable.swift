@@ -333,16 +333,20 @@ package final class RouteTable: Sendable {
 
     /// Passes every route's condition to the router. Equally long routes to one HSM are ranked rather than used in
     /// turn, because each token host needs its own login and its own copy of the caller's session objects.
-    package func update(_ conditionOf: (Int) -> RouteCondition) {
+    /// - Parameter preferred: These come before all others, whatever their distance, unless they are a last resort.
+    package func update(preferring preferred: EndpointSet = .all, _ conditionOf: (Int) -> RouteCondition) {
+        let healthyDistances: Int = RouteCondition.Distance.lastResort.rawValue
         for positions in byEndpoint {
             var ready = InlineArray<6, Int>(repeating: 0)
             for position in positions {
                 let condition = conditionOf(position)
                 let distance = condition.distance.rawValue
+                let isAhead: Bool = preferred.contains(position) && condition.distance != .lastResort
+                let tier: Int = isAhead ? distance : healthyDistances + distance
                 router.setCondition(
                     isReady: condition.isReady, outstanding: condition.outstanding,
                     isComputing: condition.isComputing,
-                    distance: distance * RouterLimits.endpoints + ready[distance], at: position)
+                    distance: tier * RouterLimits.endpoints + ready[distance], at: position)
                 if let isSaturated = condition.isSaturated {
                     // The last report of a node that has fallen silent no longer holds.
                     router.setSaturated(isSaturated && condition.isReady, at: position)

@@ -76,7 +76,7 @@ def published_bytes(cluster, work):
     )
 
 
-@pytest.mark.cluster(nodes=1)
+@pytest.mark.cluster(nodes=1, shared=False)
 @pytest.mark.parametrize("partition", ["default", "onboarded"])
 def test_node_writes_only_the_changes_and_they_outlast_it(cluster, partition):
     slot = None if partition == "default" else cluster.add_partition(partition)
@@ -115,7 +115,7 @@ def test_node_writes_only_the_changes_and_they_outlast_it(cluster, partition):
             assert session.encrypt(session.key("last")) == expected
 
 
-@pytest.mark.cluster(nodes=1)
+@pytest.mark.cluster(nodes=1, shared=False)
 def test_objects_that_are_no_longer_listed_leave_the_files_that_applications_can_read(cluster):
     def files_with_label():
         files = [cluster.folder / "node-1/run" / name for name in ("directory", "directory-journal")]

@@ -89,6 +89,8 @@ def test_node_writes_only_the_changes_and_they_outlast_it(cluster, partition):
         session = Session(opened, slot, partition) if slot else opened
         for number in range(OBJECTS):
             note(session, f"note {number}")
+        # A list names the HSMs that have its keys, so its first key takes a new snapshot.
+        session.aes("first", TOKEN=True)
 
         def change():
             handle = session.aes("key", TOKEN=True, ENCRYPT=True)

@@ -91,8 +91,16 @@ package struct DiversificationPlan: Hashable, Sendable {
         return blocks
     }
 
-    /// True when blocks are encrypted for it that do not depend on each other, and no MAC is computed.
-    package var isEncryption: Bool { !parts.contains(where: \.isMAC) }
+    /// Whether a token can create the key as an object, and compute its check value.
+    package var fitsInside: Bool { encryptedData != nil && hasKeySize }
+
+    /// The messages whose CMACs are the parts. Nil if a part is no MAC, or none that a token computes.
+    package var messages: [[UInt8]]? {
+        let messages: [[UInt8]] = parts.compactMap {
+            if case .mac(let input) = $0 { input.message } else { nil }
+        }
+        return messages.count == parts.count ? messages : nil
+    }
 
     /// The derived key from the results of all parts, in their order; the results are zeroed.
     /// - Precondition: every result has the length that its part gives.

@@ -6,9 +6,6 @@ import Hummingbird
 import ManagementModel
 
 extension Routes {
-    /// How many items of one list are asked for together, and how many such parts are under way at once: enough to keep
-    /// the endpoints at work while the next part is prepared.
-    private static let (together, parts) = (16, 2)
     /// How long a list may take when its caller does not say.
     private static let usualForLists = Duration.seconds(30)
 
@@ -36,9 +33,7 @@ extension Routes {
         if items.contains(where: { (try? $0.get().reveals) == true }) { try demandReveal(caller) }
         if case .client(let name)? = caller?.identity { rates?.count(items.count - 1, of: name) }
         let time = RequestTime.limit == nil ? min(deadline, Self.usualForLists) : deadline
-        let answers = await CrashedHosts.$current.withValue(CrashedHosts()) {
-            await self.answers(to: items, until: .now + time)
-        }
+        let answers: [DiversifiedItem] = await answers(to: items, within: time)
         // A node that can do nothing for any of them says so as it does for a single one, so that the next node is
         // asked.
         let unavailable = answers.compactMap { answer in
@@ -52,38 +47,10 @@ extension Routes {
         return answers
     }
 
-    private func answers(
-        to items: [Result<DiversifyKey, ManagementError>], until end: ContinuousClock.Instant
-    ) async -> [DiversifiedItem] {
-        // The parts run on all HSMs at once. If the list's kind of item crashes the module, they would crash every
-        // token host before the first crash is known, so one item goes ahead. Half of the time is kept for the others.
-        let kept = items.count > 1 ? (end - .now) / 2 : .zero
-        let first = await answers(to: items.prefix(1), until: end - kept)
-        return await withTaskGroup(of: (Int, [DiversifiedItem]).self) { group in
-            var answers = [0: first]
-            for start in stride(from: 1, to: items.count, by: Self.together) {
-                if start > Self.together * Self.parts, let (done, part) = await group.next() {
-                    answers[done] = part
-                }
-                let part = items[start..<min(start + Self.together, items.count)]
-                group.addTask { (start, await self.answers(to: part, until: end)) }
-            }
-            for await (start, part) in group { answers[start] = part }
-            return answers.sorted { $0.key < $1.key }.flatMap(\.value)
-        }
-    }
-
-    private func answers(
-        to items: ArraySlice<Result<DiversifyKey, ManagementError>>, until end: ContinuousClock.Instant
-    ) async -> [DiversifiedItem] {
-        let left = end - .now
-        guard left > .zero else {
-            let late = ManagementError(
-                .timeout, detail: "The request timed out before this item was processed.")
-            return items.map { _ in .problem(late) }
-        }
-        let call = OperationCall(
-            (), items.compactMap { try? $0.get() }, timeLimit: min(left, API.hsmTimeLimit))
+    private func answers(to items: [Result<DiversifyKey, ManagementError>], within time: Duration) async
+        -> [DiversifiedItem]
+    {
+        let call = OperationCall((), items.compactMap { try? $0.get() }, timeLimit: time)
         do throws(ManagementError) {
             var results = try await service.call(API.diversifyBatch, call)[...]
             return items.map { item in

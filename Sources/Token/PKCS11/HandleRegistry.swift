@@ -70,7 +70,7 @@ package final class HandleRegistry: Sendable {
     package var isFull: Bool { ModuleCalls.now() < fullUntil.load(ordering: .relaxed) }
 
     /// See DiscardedObjects.swift.
-    var allowsLingering: Bool { isDistant && !hidesSessionObjects && !isFull }
+    package var allowsLingering: Bool { isDistant && !hidesSessionObjects && !isFull }
 
     func noteFull() { fullUntil.store(ModuleCalls.now() + Self.fullMilliseconds, ordering: .relaxed) }
 

@@ -62,6 +62,9 @@ package enum ModuleCalls {
         slowCallObserver.withLock { $0 = observer }
     }
 
+    /// Runs that observer, also for a series of quick calls that is slow as a whole.
+    static func reportSlowProgress() { slowCallObserver.withLock { $0?() } }
+
     /// Applies a filter to the calls that this thread makes in `body`.
     package static func filtering<Value>(with filter: OperationFilter?, _ body: () -> Value) -> Value {
         let slot = ownSlot()
@@ -109,7 +112,7 @@ package enum ModuleCalls {
         }
         // An HSM whose computations hang may still open sessions and read attributes.
         if result == 0, elapsed >= slowMilliseconds, function.computes || longestMilliseconds <= 2 * elapsed {
-            slowCallObserver.withLock { $0?() }
+            reportSlowProgress()
         }
         return result
     }

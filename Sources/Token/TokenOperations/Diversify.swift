@@ -6,6 +6,7 @@
 //      encryption) and they are chained here; what stands in between is zeroed.
 // A master key that may only derive is no barrier by itself: whoever can derive a readable key from chosen data has its
 // codebook (docs/operate/key-exposure.md).
+// Each card of a batch takes the way that it would take alone, so a batch exposes nothing more.
 
 import ClusterModel
 import Diversification
@@ -49,7 +50,7 @@ extension TokenOperator {
     private func derive(
         _ plans: [DiversificationPlan], from master: MasterObject, reveals: Bool
     ) throws -> [DerivedKey] {
-        var keys = try plans.map { reveals ? nil : try deriveInside($0, from: master) }
+        var keys: [DerivedKey?] = reveals ? plans.map { _ in nil } : try deriveInside(plans, from: master)
         let others = keys.indices.filter { keys[$0] == nil }
         var values = try values(of: others.map { plans[$0] }, master)
         defer { for index in values.indices { values[index].zero() } }
@@ -68,10 +69,15 @@ extension TokenOperator {
     }
 
     private func values(of plans: [DiversificationPlan], _ master: MasterObject) throws -> [[UInt8]] {
-        var values = try plans.map { master.maySign ? try macs($0, master) : nil }
+        var values: [[UInt8]?] = master.maySign ? try macs(plans, master) : plans.map { _ in nil }
         let others = values.indices.filter { values[$0] == nil }
-        for (place, value) in zip(others, try chain(others.map { plans[$0] }, master)) {
-            values[place] = value
+        do {
+            for (place, value) in zip(others, try chain(others.map { plans[$0] }, master)) {
+                values[place] = value
+            }
+        } catch {
+            for index in values.indices { values[index]?.zero() }
+            throw error
         }
         return values.compactMap(\.self)
     }
@@ -128,18 +134,80 @@ extension TokenOperator {
 
     // MARK: Inside
 
-    /// A key that is the leading part of an encryption, as an object that cannot be read. Nil when the token does not
-    /// make it, or when it would be another one (its parity, its form).
-    private func deriveInside(
-        _ plan: DiversificationPlan, from master: MasterObject
-    ) throws -> DerivedKey? {
-        guard master.mayDerive, let data = plan.encryptedData, plan.hasKeySize else { return nil }
+    /// Closing a session destroys its keys with one request. With the one that opens it, that pays from three keys.
+    /// More than eight would take more of the HSM's room than a session of an application may.
+    private static let keysOfSession: ClosedRange<Int> = 3...8
+
+    /// The keys that are the leading part of an encryption, as objects that cannot be read. Nil where the token does not
+    /// make one, or where it would be another one (its parity, its form).
+    private func deriveInside(_ plans: [DiversificationPlan], from master: MasterObject) throws
+        -> [DerivedKey?]
+    {
+        let places: [Int] = plans.indices.filter { master.mayDerive && plans[$0].fitsInside }
+        var series: CallSeries = CallSeries(with: master.handle)
+        var base: MasterObject = master
+        base.handle = series.key
+        var made: [DerivedKey?] = []
+        while places.count - made.count >= Self.keysOfSession.lowerBound, session.registry.allowsLingering {
+            let next: [DiversificationPlan] = places[made.count...].prefix(Self.keysOfSession.upperBound).map
+            { plans[$0] }
+            let keys: [DerivedKey] = try deriveInNewSession(next, from: base, &series)
+            made += keys
+            if keys.count < next.count { break }
+        }
+        for place in places[made.count...] {
+            try series.willCall(in: session)
+            made.append(try deriveInside(plans[place], from: base, mayLeaveKey: false))
+        }
+        try series.end(in: session)
+        var keys: [DerivedKey?] = plans.map { _ in nil }
+        for (place, key) in zip(places, made) { keys[place] = key }
+        return keys
+    }
+
+    /// Derives keys in a session whose end destroys them. It stops at the first that fails, because the cause may be
+    /// the room that the others take, and derives none if the HSM has no session to spare.
+    private func deriveInNewSession(
+        _ plans: [DiversificationPlan], from master: MasterObject, _ series: inout CallSeries
+    ) throws -> [DerivedKey] {
+        guard let new = try? token.openSession(readWrite: true) else { return [] }
+        let own: Session = exchange(&session, with: new)
+        let keys: Result<[DerivedKey], any Error> = Result {
+            try deriveLeavingKeys(plans, from: master, &series)
+        }
+        session = own
+        return try keys.get()
+    }
+
+    private func deriveLeavingKeys(
+        _ plans: [DiversificationPlan], from master: MasterObject, _ series: inout CallSeries
+    ) throws -> [DerivedKey] {
+        var keys: [DerivedKey] = []
+        for plan in plans {
+            try series.willCall(in: session)
+            do {
+                guard let key = try deriveInside(plan, from: master, mayLeaveKey: true) else { break }
+                keys.append(key)
+            } catch let error as PKCS11Error where !error.isInvalidHandle {
+                break
+            }
+        }
+        return keys
+    }
+
+    /// - Parameter mayLeaveKey: The caller is about to close the session.
+    private func deriveInside(_ plan: DiversificationPlan, from master: MasterObject, mayLeaveKey: Bool)
+        throws
+        -> DerivedKey?
+    {
         var template = DerivedTemplate.unreadable(plan.kind.keyType(bytes: plan.keyBytes))
         if plan.kind == .aes { template[.valueLength] = UInt(plan.keyBytes) }
-        guard let object = try derivedObject(data, master, template) else { return nil }
-        let checks = try withTemporary(object) { object in
-            try unlessRefused(plan.kind) { try checkValues(of: object, plan.kind) }
+        guard let data = plan.encryptedData, let object = try derivedObject(data, master, template) else {
+            return nil
         }
+        let checks: SoftwareVault.CheckValues? = try withTemporary(
+            object, unless: { _ in mayLeaveKey && session.mayPostponeDestruction(of: object) },
+            { object in try unlessRefused(plan.kind) { try checkValues(of: object, plan.kind) } })
         guard let checks else { return nil }
         return DerivedKey(
             value: nil, bits: plan.keyBytes * 8, keyCheckValue: checks.usual,
@@ -160,25 +228,35 @@ extension TokenOperator {
         }
     }
 
-    /// All parts as MACs of the token; nil when a part is none, or none that a token computes.
-    private func macs(_ plan: DiversificationPlan, _ master: MasterObject) throws -> [UInt8]? {
-        var messages: [[UInt8]] = []
-        for part in plan.parts {
-            guard case .mac(let input) = part, let message = input.message else { return nil }
-            messages.append(message)
+    /// The keys whose parts the token computes as MACs. Nil for the others, and for all if it has no CMAC.
+    private func macs(_ plans: [DiversificationPlan], _ master: MasterObject) throws -> [[UInt8]?] {
+        var results: [[[UInt8]]] = plans.map { _ in [] }
+        defer {
+            for place in results.indices {
+                for part in results[place].indices { results[place][part].zero() }
+            }
         }
-        var results: [[UInt8]] = []
-        for message in messages {
-            guard let result = try mac(message, master) else { return nil }
-            results.append(result)
+        var series: CallSeries = CallSeries(with: master.handle)
+        cards: for (place, plan) in plans.enumerated() {
+            for message in plan.messages ?? [] {
+                try series.willCall(in: session)
+                guard let result = try mac(message, with: series.key, master.algorithm) else { break cards }
+                results[place].append(result)
+            }
         }
-        return plan.key(from: &results)
+        try series.end(in: session)
+        var keys: [[UInt8]?] = []
+        for (place, plan) in plans.enumerated() {
+            keys.append(results[place].count == plan.parts.count ? plan.key(from: &results[place]) : nil)
+        }
+        return keys
     }
 
     /// Nil when the token has no CMAC.
-    private func mac(_ message: [UInt8], _ master: MasterObject) throws -> [UInt8]? {
+    private func mac(_ message: [UInt8], with key: ObjectHandle, _ algorithm: KeyAlgorithm) throws -> [UInt8]?
+    {
         do {
-            return try session.sign(message, with: master.handle, using: master.algorithm.cmac)
+            return try session.sign(message, with: key, using: algorithm.cmac)
         } catch  where error.returnValue == .mechanismInvalid {
             return nil
         }
@@ -297,7 +375,7 @@ struct MasterObject {
     /// How many of them are remembered.
     static let kept = 1_024
 
-    let handle: ObjectHandle
+    var handle: ObjectHandle
     let algorithm: KeyAlgorithm
     let mayDerive: Bool
     let mayEncrypt: Bool

@@ -228,7 +228,7 @@ def test_requests_through_a_node_crash_only_two_token_hosts(cluster, module):
     cases = [
         ("C_GenerateKeyPair", generate, "DEVICE_ERROR", f"application {SECOND}"),
         ("C_DeriveKey", partial(diversify, BLOCK.hex()), "invalid-request", "admin"),
-        # Revealed keys are derived in groups, the others one by one.
+        # Revealed keys share one derivation, and the others have one each.
         ("C_DeriveKey", partial(diversify_batch, True), {"invalid-request"}, "admin"),
         ("C_DeriveKey", partial(diversify_batch, False), {"invalid-request"}, "admin"),
     ]

@@ -268,7 +268,7 @@ final class EndpointCalls: Sendable {
             return state.engine.fail(CallError(.unproved))
         }
         if unconfirmed.isResult {
-            activity.results.record([call.report(.unchecked(count: 1), on: unconfirmed.route)])
+            activity.results.record(call.uncheckedReports(on: unconfirmed.route))
         }
         state.engine.admit()
     }
@@ -304,6 +304,19 @@ final class EndpointCalls: Sendable {
 
 extension NodeCall {
     fileprivate func report(_ finding: ResultReport.Finding, on route: Int) -> ResultReport {
+        report(finding, on: route, for: cards.count == 1 ? cards[0] : nil)
+    }
+
+    fileprivate func uncheckedReports(on route: Int) -> [ResultReport] {
+        guard cards.contains(where: { $0 != nil }) else {
+            return [report(.unchecked(count: cards.count), on: route)]
+        }
+        return cards.map { report(.unchecked(count: 1), on: route, for: $0) }
+    }
+
+    private func report(_ finding: ResultReport.Finding, on route: Int, for card: CredentialName?)
+        -> ResultReport
+    {
         ResultReport(
             finding, on: EndpointName(table.routes[route].name.endpoint), key: key?.operation,
             card: card?.description)

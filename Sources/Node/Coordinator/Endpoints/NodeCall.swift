@@ -18,7 +18,8 @@ struct NodeCall {
     var otherValueForBadInput: UInt64?
     /// What a report about the result names.
     var key: KeyIdentity?
-    var card: CredentialName?
+    /// One entry for each result, which is nil unless that is for a registered card.
+    var cards: [CredentialName?] = [nil]
     /// Set if a capability record may apply.
     var variant: KeyVariant?
 

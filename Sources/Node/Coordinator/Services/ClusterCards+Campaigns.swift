@@ -12,7 +12,7 @@ import NodeCore
 private enum CampaignLimits {
     /// How many cards a log entry holds.
     static let page = 250
-    /// How many derivations are under way at once.
+    /// How many requests to token hosts are in progress at once.
     static let parallel = 8
     /// How long a leader waits when no endpoint derives, or the log takes nothing.
     static let pause = Duration.seconds(1)
@@ -108,40 +108,25 @@ extension ClusterCards {
         let algorithm = node.catalog.keys[campaign.masterKey]?.master?.algorithm ?? .aes256
         var prepared: [CampaignStep.Prepared] = []
         var problems: [String] = []
-        let results = await withTaskGroup(
-            of: (Int, Result<DerivedKey, ManagementError>).self,
-            returning: [Int: Result<DerivedKey, ManagementError>].self
-        ) { group in
-            var results: [Int: Result<DerivedKey, ManagementError>] = [:]
-            var next = 0
-            func begin() {
-                guard next < page.cards.count else { return }
-                let position = next
-                next += 1
-                guard case .derived(let operation, let derivation) = page.cards[position].source else {
-                    return
-                }
-                let record = page.cards[position].record
-                let card = node.catalog.credentials.type(record.type).map {
+        var results: [Int: KeyUse.DerivationResult] = [:]
+        var (positions, items): ([Int], [CardDerivation]) = ([], [])
+        for (position, (record, source)) in page.cards.enumerated() {
+            guard case .derived(let operation, let derivation) = source else { continue }
+            do throws(ManagementError) {
+                try Self.check(derivation, algorithm)
+                let card: CredentialName? = node.catalog.credentials.type(record.type).map {
                     CredentialName(type: $0.name, serial: record.serial)
                 }
-                group.addTask {
-                    let result = await Result.catching { () async throws(ManagementError) in
-                        try Self.check(derivation, algorithm)
-                        return try await keyUse.derive(
-                            derivation, from: try await keyUse.masterKey(operation, node), reveals: false,
-                            for: card, node)
-                    }
-                    return (position, result)
-                }
-            }
-            for _ in 0..<CampaignLimits.parallel { begin() }
-            for await (position, result) in group {
-                results[position] = result
-                begin()
-            }
-            return results
+                let label: String = node.catalog.keys[operation]?.label ?? ""
+                items.append(
+                    CardDerivation(master: label, request: derivation, masterKey: operation, card: card))
+                positions.append(position)
+            } catch { results[position] = .failure(error) }
         }
+        // Every card has its own time limit, so that a page also ends on the slowest HSM.
+        let keys: [KeyUse.DerivationResult] = await keyUse.derive(
+            items, parallel: CampaignLimits.parallel, within: API.hsmTimeLimit * CampaignLimits.page)
+        for (position, key) in zip(positions, keys) { results[position] = key }
         for (position, card) in page.cards.enumerated() {
             switch results[position] {
             case .success(let derived):

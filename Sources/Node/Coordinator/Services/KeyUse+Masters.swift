@@ -77,7 +77,7 @@ extension KeyUse {
                 table: view.table, requirements: RouteRequirements(keyHolders: routes), timeLimit: patience,
                 rounds: 1,
                 keys: key == nil ? .factory : .master, resultChecks: configuration.resultChecks,
-                key: key?.generated?.identity, card: card)
+                key: key?.generated?.identity, cards: [card])
             let transport: SocketTransport = SocketTransport(accepts: { payload($0) != nil }) { route, time in
                 await call(
                     EndpointName(route.endpoint), request, by: KeyCaller(updating: card),

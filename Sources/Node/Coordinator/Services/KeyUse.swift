@@ -1,5 +1,4 @@
 import ClusterModel
-import Diversification
 import Failover
 import ManagementModel
 import OperationWire
@@ -12,6 +11,8 @@ struct KeyUse: ServicePart {
 
     /// CKR_SIGNATURE_INVALID and CKR_SIGNATURE_LEN_RANGE: the endpoint has looked, and the signature is wrong.
     private static let wrongSignature: Set<UInt64> = [CKR.SIGNATURE_INVALID, CKR.SIGNATURE_LEN_RANGE]
+    /// How many requests of one batch are in progress at once.
+    private static let requestsOfBatch: Int = 32
 
     func register(in service: inout ClusterService) {
         service.handle(API.sign) { try await sign($0.body, within: $0.timeLimit) }
@@ -71,85 +72,22 @@ struct KeyUse: ServicePart {
         return MadeRandom(try bytes(of: outcome, "generate random bytes"))
     }
 
-    /// What is left for the long way when the short one has used the time up.
-    private static let leastTime = Duration.milliseconds(100)
-
-    /// Derives a card's key over the rings; nil when this node has to go another way about it: the key is sealed, new,
-    /// or on no endpoint that answers.
-    func diversifyDirectly(_ request: DiversifyKey, within patience: Duration) async throws(ManagementError)
-        -> DiversifiedKey?
-    {
-        guard let view = handle.keyBoard.view, let part = view.diversification([request], within: patience)
-        else { return nil }
-        let outcome = await handle.calls.perform(part.call, with: part.key, part.operation)
-        if case .failure(let error) = outcome, error.failure == .crashedHosts { throw .crashedHosts }
-        if let error = Self.failedCheck(in: outcome) { throw error }
-        guard case .success(let reply) = outcome, case .derived(let keys) = reply.body else { return nil }
-        return keys.first.map { DiversifiedKey(request, $0) }
-    }
-
     /// Derives a card's key from a master key.
     package func diversify(
         _ request: DiversifyKey, within patience: Duration
     ) async throws(ManagementError) -> DiversifiedKey {
-        let end = Clock.moment.now + patience
-        if let derived = try await diversifyDirectly(request, within: patience) { return derived }
-        // The long way says why not, and knows keys that are sealed or new.
-        let patience = max(end - Clock.moment.now, Self.leastTime)
-        let node = await onLoop { $0.snapshot }
-        let usable = try await usableKey(labelled: request.master, node.catalog)
-        return DiversifiedKey(
-            request,
-            try await derive(request.request, from: usable, reveals: request.reveals, node, within: patience))
+        DiversifiedKey(request, try await derive(request.derivation, within: patience))
     }
 
     package func diversify(
         _ requests: [DiversifyKey], within patience: Duration
     ) async -> [Result<DiversifiedKey, ManagementError>] {
-        let end = Clock.moment.now + patience
-        var results = [Result<DiversifiedKey, ManagementError>?](repeating: nil, count: requests.count)
-        if let view = handle.keyBoard.view {
-            let groups = view.groups(of: requests).compactMap { places in
-                view.diversification(places.map { requests[$0] }, within: patience).map {
-                    (places: places, part: $0)
-                }
-            }
-            let outcomes = await handle.calls.performTogether(groups.map(\.part))
-            for (group, outcome) in zip(groups, outcomes) {
-                if let error = Self.failedCheck(in: outcome) {
-                    for place in group.places { results[place] = .failure(error) }
-                }
-                guard case .success(let reply) = outcome, case .derived(let keys) = reply.body else {
-                    continue
-                }
-                for (place, key) in zip(group.places, keys) {
-                    results[place] = .success(DiversifiedKey(requests[place], key))
-                }
-            }
-        }
-        // Sealed keys, and whatever an endpoint did not answer, take their own ways at the same time.
-        return await withTaskGroup(of: (Int, Result<DiversifiedKey, ManagementError>).self) { group in
-            for (place, request) in requests.enumerated() where results[place] == nil {
-                let left = max(end - Clock.moment.now, Self.leastTime)
-                group.addTask {
-                    let result = await Result.catching { () async throws(ManagementError) in
-                        try await self.diversify(request, within: left)
-                    }
-                    return (place, result)
-                }
-            }
-            for await (place, result) in group { results[place] = result }
-            return results.compactMap(\.self)
-        }
+        let results: [DerivationResult] = await derive(
+            requests.map(\.derivation), parallel: Self.requestsOfBatch, within: patience)
+        return zip(requests, results).map { request, result in result.map { DiversifiedKey(request, $0) } }
     }
 
     // MARK: -
-
-    /// A result that has not passed its check is not computed in another way, which might reach only a faulty HSM.
-    private static func failedCheck(in outcome: EndpointCalls.Outcome<OperationReply>) -> ManagementError? {
-        guard case .failure(let error) = outcome, error.failure != .unconfirmed else { return nil }
-        return ManagementError(.derivationFailed, ofCheck: error.failure)
-    }
 
     private func keyView() throws(ManagementError) -> KeyView {
         guard let view = handle.keyBoard.view else {
@@ -233,59 +171,9 @@ struct KeyUse: ServicePart {
     }
 }
 
-extension KeyView {
-    /// The places of those requests that an HSM answers at once, since it encrypts for them all together. What it
-    /// computes for each card is asked for singly, so that several endpoints share the work; so is what has no plan,
-    /// since its refusal would be that of the whole group.
-    fileprivate func groups(of requests: [DiversifyKey]) -> [[Int]] {
-        var groups: [[Int]] = []
-        struct Kind: Hashable {
-            var master: String
-            var reveals: Bool
-        }
-        var groupOfKind: [Kind: Int] = [:]
-        for (place, request) in requests.enumerated() {
-            guard let master = master(request.master),
-                let plan = try? DiversificationPlan(request.request, master: master.algorithm),
-                plan.isEncryption || !master.key.flags.contains(.sign),
-                // Otherwise the key is created inside the HSM, and stays there.
-                request.reveals || plan.encryptedData == nil
-            else {
-                groups.append([place])
-                continue
-            }
-            let kind: Kind = Kind(master: request.master, reveals: request.reveals)
-            if let group = groupOfKind[kind] {
-                groups[group].append(place)
-            } else {
-                groupOfKind[kind] = groups.count
-                groups.append([place])
-            }
-        }
-        return groups
-    }
-
-    /// Who can derive these cards' keys, all from one master key, and how; nil when nobody can directly.
-    fileprivate func diversification(_ requests: [DiversifyKey], within time: Duration)
-        -> EndpointCalls.Part?
-    {
-        guard let first = requests.first, let master = master(first.master) else { return nil }
-        // Older token hosts do not check the key, so restricted keys go over the control socket.
-        guard !master.key.attributes.contains(where: { $0.type == CKA.ALLOWED_MECHANISMS }),
-            master.key.flags.contains(.derive) || master.key.flags.contains(.encrypt)
-        else {
-            return nil
-        }
-        guard !master.key.replicas.isEmpty else { return nil }
-        let derivations: [DiversificationRequest] = requests.map(\.request)
-        return EndpointCalls.Part(
-            call: call(with: master.key, within: time), key: .listed(master.key, usedBy: .api()),
-            isDivisible: requests.count > 1
-        ) { key in
-            let identity: [UInt8] = if case .clusterKey(_, let identifier)? = key { identifier } else { [] }
-            return .diversify(
-                identity: identity, algorithm: master.algorithm, derivations, reveals: first.reveals)
-        }
+extension DiversifyKey {
+    fileprivate var derivation: CardDerivation {
+        CardDerivation(master: master, request: request, reveals: reveals)
     }
 }
 

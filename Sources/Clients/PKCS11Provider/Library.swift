@@ -26,6 +26,8 @@ final class Library: Sendable {
     let nextListAttempt = Mutex<Int64>(.min)
     /// Public keys of the cluster as session objects, by their numbers; see TokenObjects.swift.
     let publicKeys = Mutex<[UInt64: SessionObject]>([:])
+    /// When the conditions of the routes are read next; see Attendance.swift.
+    let routesDueAt: Atomic<Int64> = Atomic(.min)
     let requestNumbers = Atomic<UInt64>(1)
     /// Replies that came too late; see Tidying.swift.
     let lateReplies = Mutex<[LateReply]>([])
@@ -33,6 +35,7 @@ final class Library: Sendable {
     let unconfirmed = UnconfirmedRequests()
     let replayBudget = ReplayBudget()
     let pendingLogout = PendingLogout()
+    let backgroundLogins: BackgroundLogins = BackgroundLogins()
     let checkSelector: CheckSelector = CheckSelector()
     let readKeys = ReadKeys()
     let generations = Mutex(GenerationHistory())

@@ -42,6 +42,19 @@ package final class ModelApplication {
 
     package func restartRandomTokenHost() { transport.restart(random.pick(transport.hosts)) }
 
+    /// The token hosts that have used their HSMs for the last scenario, once for each request.
+    package var servingHosts: [HostAddress] { transport.servingHosts.map { $0.address } }
+    /// How often a token host has asked for a login.
+    package var missingLogins: Int { transport.missingLogins }
+
+    /// A token host that stops loses its state.
+    package func setRunning(_ isRunning: Bool, at address: HostAddress) {
+        for host in transport.hosts where host.address == address {
+            if !isRunning { transport.restart(host) }
+            host.isStarting = !isRunning
+        }
+    }
+
     /// Runs a scenario, and records a violation in `monitor` unless it ends as expected.
     /// - Parameter followsFailure: The provider may still avoid routes because of an earlier failure.
     @discardableResult

@@ -30,6 +30,10 @@ final class ModelTransport: HostTransport, @unchecked Sendable {
     let hosts: [ModelTokenHost]
     /// The requests since `inject`, without cleanup and probes.
     private(set) var requestCount = 0
+    /// The token hosts that have passed those requests to their HSMs, in order.
+    private(set) var servingHosts: [ModelTokenHost] = []
+    /// How often a request was rejected for lack of a login.
+    private(set) var missingLogins: Int = 0
 
     private let cluster: any ModelCluster
     private let clock: VirtualClock
@@ -53,7 +57,7 @@ final class ModelTransport: HostTransport, @unchecked Sendable {
 
     // MARK: Failures
 
-    func inject(_ failures: [InjectedFailure]) { (planned, requestCount) = (failures, 0) }
+    func inject(_ failures: [InjectedFailure]) { (planned, requestCount, servingHosts) = (failures, 0, []) }
 
     func endFailures() {
         planned = []
@@ -113,7 +117,11 @@ final class ModelTransport: HostTransport, @unchecked Sendable {
     private func serve(_ exchange: Exchange, hasDeviceError: Bool = false) {
         guard exchange.answer == nil else { return }
         let host = exchange.host
+        if host.reachesHSM(exchange.request), !exchange.request.operation.isMaintenance {
+            servingHosts.append(host)
+        }
         let reply = host.serve(exchange.request, hasDeviceError: hasDeviceError)
+        if reply.returnValue == CKR.USER_NOT_LOGGED_IN { missingLogins += 1 }
         monitor.note(
             "  reply \(exchange.request.number) of \(host.address): "
                 + (reply.isCrashNotice

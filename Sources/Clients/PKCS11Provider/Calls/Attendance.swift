@@ -10,6 +10,9 @@ internal import Synchronization
 // a second for all together.
 
 extension Library {
+    /// The interval for the conditions of calm routes. Reading them costs about a third of a call's instructions.
+    private static let calmNanoseconds: Int64 = 10_000_000
+
     /// Looks after the endpoints, unless somebody did a moment ago.
     func attend(_ view: DirectoryView, at now: Instant) {
         let last = view.attendedAt.load(ordering: .relaxed)
@@ -17,10 +20,15 @@ extension Library {
             view.attendedAt.compareExchange(expected: last, desired: now.nanoseconds, ordering: .relaxed)
                 .exchanged
         else { return }
-        view.table.update { transport.condition(of: view.routes[$0]) }
+        let hasEjected: Bool = view.router.hasEjected
+        // First, because a route that returns may need a login before the next call.
+        for position in view.usable where hasEjected { takeProbe(position, of: view, at: now) }
+        if last == .min || hasEjected || now.nanoseconds >= routesDueAt.load(ordering: .relaxed) {
+            let isCalm: Bool = updateRoutes(of: view, at: now)
+            routesDueAt.store(isCalm ? now.nanoseconds + Self.calmNanoseconds : .min, ordering: .relaxed)
+        }
         tidy(view, at: now)
-        guard view.router.hasEjected else { return }
-        for position in view.usable { takeProbe(position, of: view, at: now) }
+        guard hasEjected else { return }
         while let position = view.router.takeProbe(at: now) { sendProbe(position, of: view, at: now) }
     }
 

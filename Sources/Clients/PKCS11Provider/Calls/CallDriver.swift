@@ -22,6 +22,10 @@ struct CallDriver<Plan: CallPlan> {
     private let library: Library
     private let call: ProviderCall
     private let isSampled: Bool
+    private let startedAt: Instant
+    /// The eligible routes that the call has not yet left to a background login.
+    private var unpostponed: EndpointSet
+    private var hasPostponed: Bool = false
     private(set) var engine: CallEngine
     /// The requests in flight, and their replies in the same order.
     private var requests: [Request] = []
@@ -39,7 +43,8 @@ struct CallDriver<Plan: CallPlan> {
         let now: Instant = library.clock.now()
         (self.library, self.call, isSampled) = (library, call, routed.check.rule == .sampled)
         engine = CallEngine(routed, in: call.view.table, at: now)
-        reviewAt = now + ProviderLimits.lateAfter
+        unpostponed = routed.retry == .freely ? routed.eligible : EndpointSet()
+        (startedAt, reviewAt) = (now, now + ProviderLimits.lateAfter)
     }
 
     /// - Parameter hasNewRoute: Whether a newer directory has a further route. Asked only while the call is late.
@@ -76,7 +81,8 @@ struct CallDriver<Plan: CallPlan> {
                 if error.failure == .loginWithdrawn {
                     library.login.isRejected.store(true, ordering: .relaxed)
                 }
-                throw error
+                // A route that has only lacked the login must not make the HSMs look full.
+                throw hasPostponed && error.failure == .busy ? CallError(.deadlineExceeded(last: nil)) : error
             }
         }
     }
@@ -130,9 +136,10 @@ struct CallDriver<Plan: CallPlan> {
 
     /// False if the application has no password to send.
     private mutating func sendLogin(to route: Int, authenticates: Bool = false, at now: Instant) -> Bool {
+        let terms: CallEngine.RequestTerms = engine.terms(for: nil, as: .login, on: route, at: now)
+        if !authenticates, joinBackgroundLogin(on: route, at: now) { return true }
         let request: Request = Request(
             route: route, kind: .login, number: library.nextRequestNumber(), authenticates: authenticates)
-        let terms: CallEngine.RequestTerms = engine.terms(for: nil, as: .login, on: route, at: now)
         guard
             var bytes = library.login.request(
                 number: request.number, session: authenticates ? call.session : 0,
@@ -140,6 +147,36 @@ struct CallDriver<Plan: CallPlan> {
         else { return false }
         view.endpoints[route].needsLogout.store(true, ordering: .relaxed)
         transmit(&bytes, request, terms, replyBytes: 1_024)
+        return true
+    }
+
+    /// True if the call is to try another route instead of waiting for a login on this one.
+    private mutating func postponeLogin(on route: Int, at now: Instant) -> Bool {
+        guard unpostponed.contains(route) else { return false }
+        unpostponed.remove(route)
+        for key in call.keys where library.asksForLogin(key, in: view) { return false }
+        var alternatives: EndpointSet = unpostponed
+        for other in requests.map({ $0.route }) + responses.map({ $0.route }) {
+            alternatives = alternatives.subtracting(view.router.device(at: other))
+        }
+        guard library.logInLater(on: route, alternatives: alternatives, of: view, at: now) else {
+            return false
+        }
+        for key in call.keys { key.forget(on: view.endpoints[route]) }
+        hasPostponed = true
+        return true
+    }
+
+    /// Uses a pending login, or a rejection since the call began, so that no token host rejects its password twice.
+    private mutating func joinBackgroundLogin(on route: Int, at now: Instant) -> Bool {
+        switch library.backgroundLogins.claim(view.endpoints[route]) {
+        case .pending(let login)?:
+            requests.append(Request(route: route, kind: .login, number: login.number))
+            pending.append(login.pending)
+        case .rejected(let time)? where time > startedAt && !library.environment.planted("password-resent"):
+            engine.record(.passwordRejected, to: .login, on: route, at: now)
+        default: return false
+        }
         return true
     }
 
@@ -224,10 +261,16 @@ struct CallDriver<Plan: CallPlan> {
             default: nil
             }
         }
+        if case .loginMissing = meaning, postponeLogin(on: route, at: now) {
+            // Like a full queue, this leaves the route eligible, and does not make its HSM count as absent.
+            return record(.notDelivered(isBusy: true), for: request, at: now)
+        }
         switch (request.kind, meaning) {
         case (.login, .success):
             library.login.isRejected.store(false, ordering: .relaxed)
             if request.authenticates { authenticated.insert(route) }
+        case (.login, .passwordRejected):
+            library.backgroundLogins.noteRejection(by: view.endpoints[route], at: now)
         case (.sessionKey, .success):
             guard let reference = reply.body.objects.first else {
                 return engine.fail(CallError(.deviceError))

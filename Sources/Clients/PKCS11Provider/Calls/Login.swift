@@ -111,6 +111,7 @@ extension Library {
             throw outcome == CKR_PIN_INCORRECT ? .loginRejected : Refusal(outcome)
         }
         login.set(credential)
+        backgroundLogins.begin(at: clock.now())
         // A token whose objects are unknown must not look empty.
         guard (try? updateObjects()) == true || directories.hasObjectList else {
             logOutEverywhere()
@@ -236,6 +237,7 @@ extension Library {
         let connectBy = now + Duration.milliseconds(Int64(view.directory.hedgeMilliseconds))
         return positions.compactMap { position in
             view.endpoints[position].needsLogout.store(true, ordering: .relaxed)
+            _ = backgroundLogins.claim(view.endpoints[position])
             return try? transport.begin(
                 request, over: view.routes[position], replyBytes: 1_024, connectBy: connectBy,
                 deadline: now + Duration.milliseconds(Int64(deadline)))
@@ -250,7 +252,9 @@ extension Library {
     }
 
     func logOutEverywhere() {
-        guard login.clear() else { return }
+        let wasLoggedIn: Bool = login.clear()
+        endBackgroundLogins()
+        guard wasLoggedIn else { return }
         for (handle, object) in objects.all() where object.isPrivate {
             object.recipe.withLock { $0.wipe() }
             _ = objects.remove(handle)

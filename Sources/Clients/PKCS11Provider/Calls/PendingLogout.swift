@@ -26,16 +26,20 @@ extension Library {
     /// Waits briefly for the last logout, which would destroy the private objects and streams of later requests.
     func finishLogout() {
         guard pendingLogout.isPending.load(ordering: .acquiring) else { return }
-        let end = clock.now() + ProviderLimits.tellPatience
         pendingLogout.replies.withLock { replies in
-            while !replies.isEmpty,
-                let (position, _) = wait(
-                    for: replies, nanoseconds: max(0, (end - clock.now()).wholeNanoseconds))
-            {
-                replies.remove(at: position)
-            }
-            while let reply = replies.popLast() { transport.abandon(reply) }
+            discard(&replies)
             pendingLogout.isPending.store(false, ordering: .releasing)
         }
+    }
+
+    /// Waits briefly for replies whose content is not needed.
+    func discard(_ replies: inout [any PendingReply]) {
+        let end: Instant = clock.now() + ProviderLimits.tellPatience
+        while !replies.isEmpty,
+            let (position, _) = wait(for: replies, nanoseconds: max(0, (end - clock.now()).wholeNanoseconds))
+        {
+            replies.remove(at: position)
+        }
+        while let reply = replies.popLast() { transport.abandon(reply) }
     }
 }

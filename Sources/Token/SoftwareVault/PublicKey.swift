@@ -13,6 +13,8 @@ package final class PublicKey {
 
     let key: OpaquePointer
     let kind: ApplicationKey.Kind
+    /// Is only copied, which saves looking the algorithm up for each signature.
+    private let preparedVerification: OpaquePointer?
 
     /// Nil if the attributes are incomplete, or if OpenSSL lacks the algorithm, the size or the curve.
     package init?(_ kind: ApplicationKey.Kind, _ attributes: [ObjectAttribute]) {
@@ -25,9 +27,26 @@ package final class PublicKey {
         guard let decoded else { return nil }
         key = decoded
         self.kind = kind
+        preparedVerification = Self.beginVerification(with: decoded)
     }
 
-    deinit { EVP_PKEY_free(key) }
+    deinit {
+        EVP_PKEY_CTX_free(preparedVerification)
+        EVP_PKEY_free(key)
+    }
+
+    /// A context for EVP_PKEY_verify, which the caller frees. Nil if the algorithm signs only whole messages.
+    func beginVerification() -> OpaquePointer? {
+        // An OpenSSL provider need not be able to copy its contexts.
+        preparedVerification.flatMap { EVP_PKEY_CTX_dup($0) } ?? Self.beginVerification(with: key)
+    }
+
+    private static func beginVerification(with key: OpaquePointer) -> OpaquePointer? {
+        guard let context = EVP_PKEY_CTX_new(key, nil) else { return nil }
+        if EVP_PKEY_verify_init(context) == 1 { return context }
+        EVP_PKEY_CTX_free(context)
+        return nil
+    }
 
     var bits: Int { Int(EVP_PKEY_get_bits(key)) }
     var bytes: Int { (bits + 7) / 8 }

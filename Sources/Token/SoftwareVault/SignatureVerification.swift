@@ -102,8 +102,8 @@ package final class SignatureVerification {
     /// Begins the operation, and returns the context that takes its parameters.
     private func context(takesMessage: Bool = false) -> OpaquePointer? {
         guard takesMessage || row.hash != nil else {
-            digestContext = EVP_PKEY_CTX_new(key.key, nil)
-            return digestContext != nil && EVP_PKEY_verify_init(digestContext) == 1 ? digestContext : nil
+            digestContext = key.beginVerification()
+            return digestContext
         }
         let digest: OpaquePointer? = row.hash.flatMap(Self.digest)
         var context: OpaquePointer?

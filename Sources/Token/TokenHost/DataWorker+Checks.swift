@@ -62,7 +62,7 @@ extension DataWorker {
         guard case .clusterKey(_, let identifier) = reference else {
             return client.owned(reference)?.lineage
         }
-        let rules = service.policy?.current.keys[identifier] ?? []
+        let rules: [ObjectAttribute] = policyEntry(of: identifier)
         return Lineage(
             key: identifier, isMasterKey: rules.flag(CKA.masterKeyRule) || rules.flag(CKA.checkedRule),
             digest: identifier, since: startedAt)
@@ -143,9 +143,7 @@ extension DataWorker {
         return stream.isUnchecked || service.proofs.wasUnchecked(lineage.key, since: lineage.since)
     }
 
-    private func proofRule(of key: [UInt8]) -> [UInt8]? {
-        service.policy?.current.keys[key]?.value(CKA.proofRule)
-    }
+    private func proofRule(of key: [UInt8]) -> [UInt8]? { policyEntry(of: key).value(CKA.proofRule) }
 
     /// Throws if the configuration allows no unchecked master key result.
     func admitUnchecked() throws(DataRefusal) {

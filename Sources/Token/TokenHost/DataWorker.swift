@@ -42,6 +42,9 @@ final class DataWorker: RingWorker {
     /// The cluster key that the current request computes with, and how many times.
     var usedKey: (identifier: [UInt8], count: Int)?
 
+    /// The cluster key that the current attempt was last authorized for. It saves further lookups in the key policy.
+    var authorizedKey: (identifier: [UInt8], rules: [ObjectAttribute])?
+
     /// Of the current request, by `RingClock`.
     private(set) var deadline: Int64 = 0
     private(set) var startedAt: Int64 = 0
@@ -170,7 +173,7 @@ final class DataWorker: RingWorker {
         for _ in 0..<Self.attempts where RingClock.now() < deadline {
             do {
                 (usedKey, streamReceipt, self.deadline, startedAt) = (nil, [], deadline, RingClock.now())
-                inputTest = nil
+                (inputTest, authorizedKey) = (nil, nil)
                 let body = try releasingIfUnwanted(request, client) {
                     try perform(request, client, until: deadline)
                 }
@@ -361,7 +364,9 @@ final class DataWorker: RingWorker {
     func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
         let known: ObjectHandle? = service.handles.withLock { handles in
-            handles[reference]?.isValid == false ? handles.removeValue(forKey: reference) : handles[reference]
+            guard let handle = handles[reference] else { return nil }
+            if !handle.isValid { handles[reference] = nil }
+            return handle
         }
         if let known, known.isValid { return known }
         if known != nil { service.proofs.invalidate(identifier) }

@@ -73,7 +73,7 @@ extension DataWorker {
         for key in authorization.keys {
             let rules = try check(key, client, isNode: isNode)
             if case .clusterKey(_, let identifier) = key.reference, case .key = key.role {
-                usedKey = (identifier, 1)
+                (usedKey, authorizedKey) = ((identifier, 1), rules.map { (identifier, $0) })
             }
             let needsAuthentication =
                 rules?.flag(CKA.storedAlwaysAuthenticate)
@@ -87,6 +87,12 @@ extension DataWorker {
             }
         }
         return authorization
+    }
+
+    /// The key policy's entry for a cluster key, without any check.
+    func policyEntry(of identifier: [UInt8]) -> [ObjectAttribute] {
+        if let authorizedKey, authorizedKey.identifier == identifier { return authorizedKey.rules }
+        return service.policy?.current.keys[identifier] ?? []
     }
 
     /// Throws unless an operation that was authorized earlier would be authorized now.

@@ -137,9 +137,8 @@ extension DataWorker {
     private func check(
         of key: ObjectHandle, _ identifier: [UInt8], using mechanism: Mechanism, _ client: DataClient
     ) throws -> (key: VerificationKey, verification: SignatureVerification?)? {
-        guard let policy = service.policy?.current, let settings = policy.resultChecks, settings.sample > 0
-        else { return nil }
-        let rule: [UInt8]? = policy.keys[identifier]?.value(CKA.publicValueRule)
+        guard let settings = service.policy?.current.resultChecks, settings.sample > 0 else { return nil }
+        let rule: [UInt8]? = policyEntry(of: identifier).value(CKA.publicValueRule)
         var isSampled: Bool { settings.samples(call: service.signatures.add(1, ordering: .relaxed).newValue) }
         let known: VerificationKey?? = service.verificationKeys.withLock { $0[identifier] }
         if case let known?? = known, known.rule == rule {

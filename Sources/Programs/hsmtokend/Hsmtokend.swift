@@ -30,6 +30,7 @@ enum Hsmtokend {
         guard ProcessGuard.harden() else {
             leave(ExitStatus.system, "cannot disable core dumps")
         }
+        ProcessMemory.limitArenas()
         let server: TokenHostServer
         do {
             let configuration = try TokenHostConfiguration(readingFile: CommandLine.arguments[2])

@@ -36,7 +36,11 @@ package enum ProcessGuard {
     }
 }
 
-enum ProcessMemory {
+package enum ProcessMemory {
+    /// Call before any thread starts. By default, glibc gives threads up to eight arenas per processor. Each keeps the
+    /// most that its threads have ever needed, so memory would grow until every worker has met its largest requests.
+    package static func limitArenas() { mallopt(M_ARENA_MAX, Int32(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) }
+
     /// Resident memory in kibibytes by /proc/self/statm (proc(5)); 0 when it can't be read.
     static func residentKibibytes() -> UInt64 {
         guard let text = try? SystemFile.read("/proc/self/statm", bound: 256) else { return 0 }

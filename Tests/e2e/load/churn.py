@@ -7,8 +7,12 @@ import multiprocessing
 import sys
 from functools import partial
 
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+
 from e2e.load.application import Transactions
 from e2e.support.cryptoki import OS_LOCKING, Module
+from e2e.support.session import software_encrypt
 from e2e.vendors.cms import Application
 
 # Enough for a direct channel to open.
@@ -28,6 +32,8 @@ def client(module, slot, user, names, number):
 
 
 def main(provider, _, slot, user, clients, *names):
+    # Otherwise each client would spend most of its time initializing the library that checks its results.
+    ec.generate_private_key(ec.SECP256R1()).sign(software_encrypt(bytes(16)), ec.ECDSA(hashes.SHA256()))
     work = partial(client, Module(provider), int(slot), user, names)
     for number in range(int(clients)):
         process = multiprocessing.get_context("fork").Process(target=work, args=[number])

@@ -47,16 +47,27 @@ extension TokenOperator {
         _ specification: ObjectSpecification, for destination: TransportPublicKey
     ) throws -> WrappedKey {
         let key = try existingObject(specification)
-        guard try session.attribute(.extractable, of: key) == true else {
+        let isShared: Bool = destination.requiresWrapTest != true && sharesWrappingKeys
+        let wrapped: Result<WrappedKey, any Error> = Result {
+            try export(
+                key.deferringVerification, secretBytes: specification.key.secretBytes, for: destination,
+                sharingAs: isShared ? specification.identity : nil)
+        }
+        let isExtractable: Bool?
+        do {
+            // This read also verifies the handle, so it has to follow the wrapping.
+            isExtractable = try session.attribute(.extractable, of: key)
+        } catch {
+            _ = try wrapped.get()
+            throw error
+        }
+        guard isExtractable == true else {
             throw EndpointFailure(
                 .keyNotExtractable,
                 detail: "export: \(specification.label) is not extractable on this token; replicate it from "
                     + "an endpoint where it is extractable")
         }
-        let isShared: Bool = destination.requiresWrapTest != true && sharesWrappingKeys
-        return try export(
-            key, secretBytes: specification.key.secretBytes, for: destination,
-            sharingAs: isShared ? specification.identity : nil)
+        return try wrapped.get()
     }
 
     /// An extractable object, wrapped as its kind needs it.

@@ -17,6 +17,7 @@ extension TokenOperator {
                 return try body()
             } catch let error as PKCS11Error where error.isLackOfRoom {
                 attempts += 1
+                cache.sharedWrappingKeys.destroyAllKeys(in: &session)
                 for _ in 0..<attempts { _ = try session.randomBytes(1) }
                 guard attempts == Self.attemptsWhenFull else {
                     // Equal pauses could always end when the HSM's queue is full.

@@ -81,7 +81,7 @@ extension TokenOperator {
                     wrapped, template: try template(of: specification),
                     secretBytes: specification.key.secretBytes,
                     publicHalf: specification.key.publicAttributes, reading: ObjectLimits.described,
-                    isShared: sharesWrappingKeys)
+                    sharedBy: sharesWrappingKeys ? specification.key : nil)
                 try confirmObject(object, specification, read: read)
                 return object
             }
@@ -95,20 +95,20 @@ extension TokenOperator {
     ) throws -> ObjectHandle {
         try unwrap(
             wrapped, template: template, secretBytes: secretBytes, publicHalf: publicHalf,
-            reading: Self.guarding,
-            isShared: false
+            reading: Self.guarding, sharedBy: nil
         ).key
     }
 
     /// Also returns the attributes of these types, which include `guarding`, unless the key had to be changed.
+    /// - Parameter replicated: The key, if its wrapping key may be one of the `SharedWrappingKeys`.
     private func unwrap(
         _ wrapped: WrappedKey, template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute],
-        reading types: [AttributeType], isShared: Bool
+        reading types: [AttributeType], sharedBy replicated: ApplicationKey?
     ) throws -> (key: ObjectHandle, attributes: Template?) {
         func create(_ templates: [Template]) throws -> ObjectHandle {
             let forms: UnwrapForms = UnwrapForms(
                 templates[0], secretBytes: secretBytes, publicHalf: publicHalf)
-            return try open(wrapped, forms, isShared: isShared)
+            return try open(wrapped, forms, sharedBy: replicated)
         }
         let key = try TemplateForms.create(template, keepsLock: template[.token] != true) { try create($0) }
         let found = try session.attributes(of: key, types)
@@ -144,7 +144,9 @@ extension TokenOperator {
         [AttributeKey<Bool>.sensitive.type, AttributeKey<Bool>.extractable.type]
     }
 
-    private func open(_ wrapped: WrappedKey, _ forms: UnwrapForms, isShared: Bool) throws -> ObjectHandle {
+    private func open(_ wrapped: WrappedKey, _ forms: UnwrapForms, sharedBy replicated: ApplicationKey?)
+        throws -> ObjectHandle
+    {
         if let label = wrapped.foreignKeyLabel, let wrapping = wrapped.foreignWrapping {
             return try unwrapForeign(wrapped.encryptedKey, withKey: label, wrapping, forms)
         }
@@ -172,18 +174,22 @@ extension TokenOperator {
             }
         }
         let shared: SharedWrappingKeys = cache.sharedWrappingKeys
-        if isShared, let kept = shared.incoming(wrapped.encryptedWrappingKey),
-            let key = try shared.using(kept, { try unwrap(with: kept) })
-        {
-            return key
+        if replicated != nil, let kept = shared.incoming(wrapped.encryptedWrappingKey) {
+            // AES key wrap has an integrity check of 64 bits, which only the right wrapping key passes.
+            let wrappingKey: ObjectHandle = wrapped.way == .cbc ? kept : kept.deferringVerification
+            if let key = try shared.using(kept, { try unwrap(with: wrappingKey) }) { return key }
         }
         let wrappingKey = try unwrapForToken(
             wrapped.encryptedWrappingKey, "one-time key", using: .rsaOAEP(hash: hash),
             UnwrapForms(WrappingKeyTemplate.destination, secretBytes: KeyAlgorithm.aes256.keyBytes))
-        return try withTemporary(
-            wrappingKey,
-            unless: { _ in isShared && shared.keep(wrappingKey, received: wrapped.encryptedWrappingKey) },
-            unwrap(with:))
+        func isKept(_: ObjectHandle) -> Bool {
+            guard let replicated else { return false }
+            // The first replicas of an imported key arrive under wrapping keys of their own.
+            return shared.keep(
+                wrappingKey, received: wrapped.encryptedWrappingKey,
+                isExpectedAgain: replicated.isImported != true)
+        }
+        return try withTemporary(wrappingKey, unless: isKept, unwrap(with:))
     }
 
     /// Unwraps what stands under this token's transport key.

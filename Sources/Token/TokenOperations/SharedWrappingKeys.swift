@@ -1,13 +1,13 @@
 // A one-time wrapping key costs about half of the HSM requests of a replication. Application keys often come in series,
-// so they share one for a short time: the source keeps it with its wrapped forms, and a destination keeps it once it
-// has arrived twice. Master keys and backups always get a key of their own.
+// so they share one for a short time: the source keeps it with its wrapped forms, and a destination keeps it unwrapped.
+// Master keys and backups always get a key of their own.
 
 import ClusterModel
 import PKCS11
 import Synchronization
 
 /// The session keys that several replications use. One is given up after a pause, at its age limit, after any error
-/// with it, and when its handle is invalid. The methods may be called from any thread.
+/// with it, when its handle is invalid, and when the token is full. The methods may be called from any thread.
 package final class SharedWrappingKeys: Sendable {
     private struct Export: Hashable {
         var identity: [UInt8]
@@ -28,6 +28,8 @@ package final class SharedWrappingKeys: Sendable {
             !isRetired && handle.isValid && .now - usedAt < pause && .now - createdAt < ageLimit
         }
 
+        var isOutgoing: Bool { received == nil && isUsable }
+
         /// The margin lets a replication that has just taken the key finish.
         var isExpired: Bool { .now - usedAt >= pause * 2 }
     }
@@ -40,8 +42,9 @@ package final class SharedWrappingKeys: Sendable {
 
     private static let pause: Duration = .seconds(4)
     private static let ageLimit: Duration = .seconds(60)
-    /// Bounds the objects on the HSM, including those that wait for their destruction.
-    private static let entryLimit: Int = 4
+    /// Bounds the objects on the HSM, including those that wait for their destruction. It allows a key to and from each
+    /// of four other HSMs.
+    private static let entryLimit: Int = 8
     private static let arrivalLimit: Int = 16
 
     private let state: Mutex<State> = Mutex(State())
@@ -50,9 +53,9 @@ package final class SharedWrappingKeys: Sendable {
     /// the first may have failed for a fault in it.
     func outgoing(for identity: [UInt8], to destination: TransportPublicKey) -> (ObjectHandle, [UInt8]?)? {
         state.withLock { state in
-            guard let index = state.entries.firstIndex(where: { $0.received == nil && $0.isUsable }) else {
-                return nil
-            }
+            // The first exports of a series run at the same time, and each generates a key for its destination.
+            let known: Int? = state.entries.firstIndex { $0.isOutgoing && $0.wrapped[destination] != nil }
+            guard let index = known ?? state.entries.firstIndex(where: \.isOutgoing) else { return nil }
             guard
                 state.entries[index].exports.insert(Export(identity: identity, destination: destination))
                     .inserted
@@ -73,7 +76,7 @@ package final class SharedWrappingKeys: Sendable {
         -> Bool
     {
         state.withLock { state in
-            if !state.entries.contains(where: { $0.received == nil && $0.isUsable }),
+            if !state.entries.contains(where: { $0.isOutgoing && $0.wrapped[destination] != nil }),
                 !state.entries.contains(where: { $0.handle.isValid && $0.handle == key }),
                 state.entries.count < Self.entryLimit
             {
@@ -101,9 +104,10 @@ package final class SharedWrappingKeys: Sendable {
     }
 
     /// Records a successful import. False if the key is not kept, so that the caller has to destroy it.
-    func keep(_ key: ObjectHandle, received: [UInt8]) -> Bool {
+    /// - Parameter isExpectedAgain: If false, the key is kept only once it has arrived twice.
+    func keep(_ key: ObjectHandle, received: [UInt8], isExpectedAgain: Bool) -> Bool {
         state.withLock { state in
-            guard state.arrivals.contains(received) else {
+            guard isExpectedAgain || state.arrivals.contains(received) else {
                 state.arrivals = state.arrivals.suffix(Self.arrivalLimit - 1) + [received]
                 return false
             }
@@ -132,14 +136,21 @@ package final class SharedWrappingKeys: Sendable {
 
     package var hasExpiredKeys: Bool { state.withLock { $0.entries.contains(where: \.isExpired) } }
 
-    /// A key that cannot be destroyed ends with the session that has created it.
     package func destroyExpiredKeys(on token: Token) throws(PKCS11Error) {
         var session: Session = try token.openSession(readWrite: true)
-        let expired: [ObjectHandle] = state.withLock { state in
-            let first: Int = state.entries.partition(by: \.isExpired)
+        destroyKeys(in: &session, where: \.isExpired)
+    }
+
+    /// Makes room on the token. A replication that is using one of the keys starts again.
+    func destroyAllKeys(in session: inout Session) { destroyKeys(in: &session) { _ in true } }
+
+    /// A key that cannot be destroyed ends with the session that has created it.
+    private func destroyKeys(in session: inout Session, where isDue: (Entry) -> Bool) {
+        let due: [ObjectHandle] = state.withLock { state in
+            let first: Int = state.entries.partition(by: isDue)
             defer { state.entries.removeSubrange(first...) }
             return state.entries[first...].map(\.handle)
         }
-        for key in expired { try? session.destroyObject(key) }
+        for key in due { try? session.destroyObject(key) }
     }
 }

@@ -116,6 +116,25 @@ def test_a_series_of_token_keys_stays_within_its_requests(cluster):
     wait_for("the end of the wrapping keys", lambda: not any(session_objects(cluster, names).values()))
 
 
+@pytest.mark.cluster(nodes=3, vendors=dict.fromkeys((*HSMS, "hsm-c"), ""))
+def test_a_short_series_of_token_keys_on_three_nodes_stays_within_its_requests(cluster):
+    def generate(count):
+        keys.extend(cms.generate(f"key {len(keys)}", ENCRYPT=True) for _ in range(count))
+
+    def measure():
+        # A further measurement must not use the wrapping keys of the previous one.
+        time.sleep(10 if keys else 0)
+        # Each HSM is the origin of one key before the count begins.
+        generate(3)
+        return {"key": round(counted(cluster, lambda: generate(6)).total() / 6)}
+
+    cms, keys = connect(cluster), []
+    for name in cluster.settings.vendors:
+        cluster.order(name, "distance 1")
+    assert_within({"key": 40}, measure)
+    assert len({cms.encrypt(key) for key in keys}) == len(keys)
+
+
 def test_the_cards_of_a_batch_share_their_requests(cluster):
     def derive(cards):
         status, keys = cluster.call("/v1/diversifications", cards)

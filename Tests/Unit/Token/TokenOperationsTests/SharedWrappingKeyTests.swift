@@ -42,6 +42,25 @@ import Testing
         #expect(try sessionKeys(on: source).count <= 4 && sessionKeys(on: destination).count <= 4)
     }
 
+    @Test func aDestinationKeepsTheFirstWrappingKeyUntilItNeedsRoom() throws {
+        try replicate(generate(1))
+        #expect(try sessionKeys(on: destination).count == 1)
+        var isFull: Bool = true
+        try destination.endpoint.detectingFullToken(during: "test") {
+            if exchange(&isFull, with: false) { throw PKCS11Error(.generateKey, .deviceMemory) }
+        }
+        #expect(try sessionKeys(on: destination).isEmpty)
+        try replicate(generate(2))
+    }
+
+    @Test func aRestrictedKeyIsNotExported() throws {
+        let key: ObjectSpecification = try generate(1)
+        _ = try source.endpoint.perform(.restrict(identity: key.identity))
+        let request: EndpointRequest = .exportKey(
+            .application(key), destination: try destination.transportKey())
+        #expect(source.failure(of: request)?.kind == .keyNotExtractable)
+    }
+
     @Test func aRepeatedExportGetsAnotherWrappingKey() throws {
         let keys = try (1...3).map(generate)
         let first = try keys.map(replicate)

@@ -104,8 +104,11 @@ package struct NodeSettings: Sendable {
     package var commandVersion = CatalogCommand.newestVersion
     /// The bug that the simulator has planted; none in a shipped program.
     package var planted = Planted()
-    /// The most copies under way to one endpoint.
+    /// The most copies in progress to one endpoint, and the most destructions of orphans on it.
     package var copiesPerEndpoint = 4
+    /// How many application keys are created at once for each endpoint in service. A token host has more threads, so
+    /// that slow generations leave some for other work.
+    package var keysPerEndpoint: Int = 6
 
     /// Settings with defaults for all but the cluster itself.
     package init(id: NodeID, voters: [NodeID], endpoints: [EndpointName]) {

@@ -11,7 +11,7 @@ extension KeyCustody {
         let targets = known.allEndpointNames.filter {
             (known.isUsable($0) || known.isFilling($0)) && !isHeldBack($0)
         }
-        for key in catalog.pendingKeys where key.generated != nil {
+        for key in pendingKeysInTurn {
             for target in targets where catalog.lacks(key, on: target) {
                 startCopy(key, to: target)
             }

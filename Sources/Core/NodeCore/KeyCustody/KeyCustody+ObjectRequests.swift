@@ -11,41 +11,83 @@ struct WaitingObject: Sendable {
     var importedCheckValue: String?
     var asking: KeyCustody.Asking
     var arrivedAt: Instant
+    /// It could be submitted when it was last examined, but its partition had no room; see `KeyShares`.
+    var isQueued: Bool = false
 }
 
 extension KeyCustody {
     mutating func startObject(
         _ key: ApplicationKey, _ requestID: RequestID, importedCheckValue: String?, _ asking: Asking
     ) {
-        advance(
+        waitingObjects.append(
             WaitingObject(
                 key: key, requestID: requestID, importedCheckValue: importedCheckValue, asking: asking,
                 arrivedAt: moment.now))
+        advanceWaitingObjects()
     }
 
     mutating func advanceWaitingObjects() {
+        guard !waitingObjects.isEmpty else { return }
+        unappliedObjects = unappliedObjects.filter { moment.now - $0.value.at < settings.callDeadline }
+        var shares: KeyShares = keyShares
         let items: [WaitingObject] = waitingObjects
         waitingObjects = []
-        for item in items { advance(item) }
+        for item in items { advance(item, &shares) }
+        rejectOverload()
     }
 
-    private mutating func advance(_ item: WaitingObject) {
+    /// Rejects the queued requests that have waited too long, and those beyond their partition's queue.
+    private mutating func rejectOverload() {
+        var counts: [SlotNumber: Int] = [:]
+        var rejected: Set<RequestID> = []
+        for item in waitingObjects where item.isQueued {
+            counts[item.asking.partition, default: 0] += 1
+            // A node holds `pendingRequests` for all partitions together.
+            if counts[item.asking.partition, default: 0] > settings.pendingRequests / 4
+                || moment.now - item.arrivedAt > settings.generationDeadline
+                    + settings.primeSearch(for: item.key)
+            {
+                rejected.insert(item.requestID)
+            }
+        }
+        guard !rejected.isEmpty else { return }
+        // Repetitions end too, or the key could be created after its request has been rejected.
+        for item in waitingObjects where rejected.contains(item.requestID) {
+            imports[ImportID(request: item.requestID, checkValue: item.importedCheckValue)] = nil
+            answer(item.asking.ticket, .refused(.overloaded))
+        }
+        waitingObjects.removeAll { rejected.contains($0.requestID) }
+    }
+
+    private mutating func advance(_ item: WaitingObject, _ shares: inout KeyShares) {
+        var item: WaitingObject = item
         let (ticket, partition): (Ticket, SlotNumber) = (item.asking.ticket, item.asking.partition)
         if let key = catalog.key(ofRequest: item.requestID), key.application?.mechanism == item.key.mechanism,
             key.partition == partition
         {
             return awaitKey(key, for: ticket)
         }
+        // A repetition adds no work, and the cluster's own keys are not queued behind an application's.
+        let isRepetition: Bool = unappliedObjects[item.requestID] != nil
+        let hasTurn: Bool = isRepetition || item.requestID.isReserved || shares.hasRoom(in: partition)
+        if item.isQueued, !hasTurn { return waitingObjects.append(item) }
+        item.isQueued = false
         if item.key.kind?.isPair == false,
             let refusal = catalog.labelRefusal(for: item.key.template, in: partition)
         {
             return answer(ticket, .refused(.catalog(refusal)))
         }
         var (key, order): (ApplicationKey, ObjectOrder) = intent(of: item)
-        if let refusal = refusal(toCreate: key, &order, in: partition) {
+        if let refusal = refusal(toCreate: key, &order) {
             guard isPremature(refusal, for: item) else { return answer(ticket, .refused(refusal)) }
             return waitingObjects.append(item)
         }
+        guard hasTurn else {
+            item.isQueued = true
+            return waitingObjects.append(item)
+        }
+        if !isRepetition { shares.noteKey(in: partition) }
+        unappliedObjects[item.requestID] = (partition, moment.now)
         submit(
             item.importedCheckValue.map { .keepObject(key, order, keyCheckValue: $0) }
                 ?? .object(.generate(key), order), for: ticket)
@@ -87,9 +129,8 @@ extension KeyCustody {
     }
 
     /// - Parameter order: Its minimum is lowered instead if policies rule out the replicas of the audit key.
-    private mutating func refusal(
-        toCreate key: ApplicationKey, _ order: inout ObjectOrder, in partition: SlotNumber
-    ) -> ClientRefusal? {
+    private mutating func refusal(toCreate key: ApplicationKey, _ order: inout ObjectOrder) -> ClientRefusal?
+    {
         if key.isSingleReplica != true, !order.generatesAuditKey || order.minimumReplicas > 1,
             let variant = KeyVariant(key),
             let refusal = policyRefusal(
@@ -120,8 +161,7 @@ extension KeyCustody {
                 return .sitesUnavailable(sites)
             }
         }
-        let pending: Int = catalog.pendingKeys.count { $0.partition == partition }
-        return pending < settings.pendingRequests ? nil : .overloaded
+        return nil
     }
 }
 

@@ -16,7 +16,13 @@ extension KeyCustody {
     // MARK: Orphans
 
     mutating func advanceOrphans() {
-        for rowKey in catalog.openOrphans {
+        let open: [String] = catalog.openOrphans
+        // Many destroyed keys must not fill a token host's queue, where the calls for new keys would expire.
+        var calls: [EndpointName: Int] = [:]
+        for rowKey in open where orphans[rowKey]?.isCalling == true {
+            if let name = catalog.orphans[rowKey]?.endpoint { calls[name, default: 0] += 1 }
+        }
+        for rowKey in open {
             guard let orphan = catalog.orphans[rowKey], known.isReachable(orphan.endpoint),
                 catalog.isWritable(orphan.endpoint)
             else { continue }
@@ -27,10 +33,12 @@ extension KeyCustody {
                     .destroyOrphan(endpoint: orphan.endpoint, identity: orphan.identity))
             case .destroying:
                 // What was destroyed may not have reached the catalog yet.
-                guard orphans[rowKey]?.isDue(at: moment.now) != false, !upkeep.contains("orphan \(rowKey)"),
+                guard calls[orphan.endpoint, default: 0] < settings.copiesPerEndpoint,
+                    orphans[rowKey]?.isDue(at: moment.now) != false, !upkeep.contains("orphan \(rowKey)"),
                     let key = catalog.keys[orphan.identity.operation]
                 else { continue }
                 orphans[rowKey, default: Removal()].isCalling = true
+                calls[orphan.endpoint, default: 0] += 1
                 call(
                     orphan.endpoint, .destroy(identity: orphan.identity.bytes, label: key.label),
                     for: .destroyOrphan(rowKey))

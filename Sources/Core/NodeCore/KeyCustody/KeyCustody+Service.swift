@@ -99,9 +99,8 @@ extension KeyCustody {
     private mutating func expireTrial(of name: EndpointName) {
         let since = trials[name] ?? moment.now
         trials[name] = since
-        // A qualification announces itself by recording a profile, and can take long on a distant HSM.
-        let lifetime: Duration = .seconds(catalog.endpoints[name]?.profile == nil ? 60 : 7_200)
-        guard moment.now - since > lifetime, catalog.endpoints[name]?.loginClaim == nil else { return }
+        // A check that takes longer renews its trial by recording a profile.
+        guard moment.now - since > .seconds(60), catalog.endpoints[name]?.loginClaim == nil else { return }
         proposeUpkeep("trial \(name)", .tryEndpoint(name, nil))
     }
 

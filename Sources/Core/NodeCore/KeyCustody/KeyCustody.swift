@@ -29,6 +29,8 @@ struct KeyCustody: Sendable {
     var isDirty = true
     /// When each intent was proposed that the catalog has not seen yet, by operation.
     var unappliedIntents: [OperationID: Instant] = [:]
+    /// The same for applications' keys, by request. An entry whose proposal is lost expires like a call.
+    var unappliedObjects: [RequestID: (partition: SlotNumber, at: Instant)] = [:]
     /// Upkeep proposals under way, by name.
     var upkeep: Set<String> = []
     /// The work on each pending key.
@@ -37,11 +39,11 @@ struct KeyCustody: Sendable {
     var copies: [CopyKey: Copy] = [:]
     /// What is known and under way of each endpoint.
     var endpoints: [EndpointName: EndpointCare] = [:]
-    /// Since when endpoints have been tried out.
+    /// When each endpoint that is tried out was first seen, or its trial last renewed.
     var trials: [EndpointName: Instant] = [:]
     /// Generate requests that wait for scans before a number is given out.
     var waiting: [WaitingGeneration] = []
-    /// Requests for applications' keys that wait for an HSM to return or to leave service.
+    /// Requests for applications' keys that wait for their turn, or for an HSM to return or to leave service.
     var waitingObjects: [WaitingObject] = []
     /// The wrapped keys of imports that are not finished, by request.
     var imports: [ImportID: HeldImport] = [:]
@@ -145,8 +147,11 @@ struct KeyCustody: Sendable {
         case (.activateKey, .key(let key)), (.failKey, .key(let key)): keyFinished(key)
         case (.beginKey(let intent), _), (.beginImport(let intent, _), _):
             unappliedIntents[intent.operation] = nil
+        case (.object(.generate, let order), _), (.keepObject(_, let order, _), _):
+            unappliedObjects[order.requestID] = nil
         case (.beginSealed(let intent, _, _, _), _): sealedImports[intent.requestID] = nil
         case (.hsm(.recordTrials(let name, let results)), _):
+            if trials[name] != nil { trials[name] = moment.now }
             // An operator's check may have recorded them.
             if results.isDoubtful == true, endpoints[name]?.qualification.retestAt == nil {
                 endpoints[name, default: EndpointCare()].qualification.retestAt =

@@ -12,6 +12,8 @@ extension EndpointCheckLimits {
     static let trialPatience = Duration.seconds(20)
     /// How long to wait for a login attempt that prevents a trial from ending.
     static let trialCleanup = Duration.seconds(2)
+    /// The leader ends a trial that has not been renewed for a minute.
+    static let trialRenewal: Duration = .seconds(15)
     /// What other nodes say may still be about an earlier trial.
     static let newsAge = Duration.milliseconds(2_500)
 }
@@ -64,6 +66,18 @@ extension ClusterEndpoints {
         }
     }
 
+    /// Keeps a trial open until the task is cancelled. A late renewal cannot open it again.
+    private func renew(_ trial: EndpointName, listing profile: EndpointProfile) -> Task<Void, Never> {
+        let results: TrialResults = TrialResults(
+            Qualification(profile: profile, usedTokenObjects: false), after: profile)
+        // Detached, because each renewal would otherwise be audited as the caller's request.
+        return Task.detached { [self] in
+            while (try? await Task.sleep(for: EndpointCheckLimits.trialRenewal)) != nil {
+                _ = try? await ask(.change(.hsm(.recordTrials(trial, results))), requestID: nil)
+            }
+        }
+    }
+
     private func observe(
         _ trial: EndpointName, _ request: TryEndpoint, _ plan: [KeyVariant]?, _ job: QualificationJob?,
         _ requestID: RequestID
@@ -80,14 +94,8 @@ extension ClusterEndpoints {
                 isNewsFresh: age > EndpointCheckLimits.newsAge)
             if report.isSettled || age > EndpointCheckLimits.trialPatience || Task.isCancelled {
                 let isOpen = report.steps.allSatisfy { $0.outcome == .passed }
-                if isOpen, job != nil {
-                    // The leader ends a trial without a profile after a minute. Most checks need less, so a failure to
-                    // record one does not stop them.
-                    let listed: EndpointProfile = report.token?.likelyProfile ?? .full
-                    let results = TrialResults(
-                        Qualification(profile: listed, usedTokenObjects: false), after: listed)
-                    _ = try? await ask(.change(.hsm(.recordTrials(trial, results))), requestID: requestID)
-                }
+                let renewal: Task<Void, Never> = renew(trial, listing: report.token?.likelyProfile ?? .full)
+                defer { renewal.cancel() }
                 let trials =
                     isOpen
                     ? await runTrials(trial, node, isDetailed: request.qualify, plan: plan, for: job) : nil

@@ -58,6 +58,9 @@ private struct Leader {
     var tokens: [EndpointName: [[UInt8]: UInt64]] = [:]
     /// The name of the requests that an endpoint refuses.
     var failing: [EndpointName: String] = [:]
+    /// The name of the requests that get no response, and the endpoints that have received one.
+    var stalling: String?
+    var stalled: [EndpointName] = []
     /// What the trials find on every HSM.
     var profile = EndpointProfile.full
     /// The keys that the token host of a large token has read. It reads only what it is asked to search for.
@@ -105,11 +108,15 @@ private struct Leader {
         }
     }
 
-    mutating func ask(_ request: ClientRequest, _ number: UInt64) throws -> Ticket {
+    mutating func ask(_ request: ClientRequest, _ number: UInt64, in partition: SlotNumber? = nil) throws
+        -> Ticket
+    {
         let ticket = Ticket.local(ClientRequestID(number))
         let fresh = Identifier128(high: 7, low: number)
+        let owner: ObjectOwner? = partition.map { ObjectOwner(partition: $0) }
         try step(
-            .asked(request, KeyCustody.Asking(ticket: ticket, freshIdentifier: fresh, askedAt: 0)))
+            .asked(
+                request, KeyCustody.Asking(ticket: ticket, freshIdentifier: fresh, askedAt: 0, owner: owner)))
         return ticket
     }
 
@@ -162,6 +169,7 @@ private struct Leader {
                 case .refused(let refusal): replies[ticket] = .refused(.catalog(refusal))
                 default: replies[ticket] = .done
                 }
+            case .call(let endpoint, let request, _) where request.name == stalling: stalled.append(endpoint)
             case .call(let endpoint, let request, let errand):
                 try step(.answered(errand, perform(request, on: endpoint)))
             case .answer(let ticket, let reply): replies[ticket] = reply
@@ -253,6 +261,74 @@ private struct Leader {
         default:
             return .failure(EndpointFailure(.invalidRequest, detail: "unexpected: \(request.name)"))
         }
+    }
+}
+
+@Suite struct KeyShareTests {
+    private static let flooding: SlotNumber = Partition.defaultSlot
+    private static let flood: ClosedRange<UInt64> = 1...60
+    /// Six for each of three HSMs.
+    private static let limit: UInt64 = 18
+
+    private static func id(_ number: UInt64) -> RequestID { RequestID(high: 3, low: number) }
+
+    private static func generation(_ number: UInt64) -> ClientRequest {
+        let template: [ObjectAttribute] = [
+            ObjectAttribute(CKA.VALUE_LEN, number: 32), ObjectAttribute(CKA.ENCRYPT, true),
+        ]
+        let key: ApplicationKey = ApplicationKey(
+            mechanism: CKM.AES_KEY_GEN, template: template, publicTemplate: nil)
+        return .objects(.generate(key), requestID: id(number))
+    }
+
+    /// No HSM finishes a generation.
+    private func flooded() throws -> Leader {
+        var leader: Leader = try Leader()
+        leader.stalling = "generate"
+        for number in Self.flood { _ = try leader.ask(Self.generation(number), number, in: Self.flooding) }
+        try leader.run(.milliseconds(100))
+        return leader
+    }
+
+    private func begun(_ leader: Leader) -> [UInt64] {
+        Self.flood.filter { leader.known.catalog.key(ofRequest: Self.id($0)) != nil }
+    }
+
+    private func finish(_ numbers: [UInt64], _ leader: inout Leader) throws {
+        for key in numbers.compactMap({ leader.known.catalog.key(ofRequest: Self.id($0)) }) {
+            try leader.commit(.failKey(key.operation, reason: "test"))
+        }
+        try leader.run(.milliseconds(100))
+    }
+
+    @Test func aFloodWaitsInOrder() throws {
+        var leader: Leader = try flooded()
+        #expect(begun(leader) == Array(1...Self.limit) && leader.stalled.count == Self.limit)
+        #expect(leader.replies.isEmpty)
+        try finish([3, 4], &leader)
+        #expect(begun(leader) == Array(1...Self.limit + 2))
+    }
+
+    @Test func anotherPartitionGetsItsShareAtOnce() throws {
+        var leader: Leader = try flooded()
+        try leader.commit(
+            .partitions(.create(name: "quiet", tokenLabel: "quiet", PartitionSettings()), Self.id(99)))
+        let quiet: SlotNumber = Self.flooding + 1
+        for number in UInt64(101)...120 { _ = try leader.ask(Self.generation(number), number, in: quiet) }
+        #expect(leader.known.catalog.pendingKeys.count { $0.partition == quiet } == Self.limit / 2)
+        try finish(Array(1...Self.limit), &leader)
+        #expect(begun(leader) == Array(1...Self.limit + Self.limit / 2))
+    }
+
+    @Test func aRequestThatIsRejectedAfterItsWaitCreatesNoKey() throws {
+        var leader: Leader = try flooded()
+        try leader.run(.seconds(10))
+        let repetition: Ticket = try leader.ask(Self.generation(30), 130, in: Self.flooding)
+        try leader.run(.seconds(11))
+        #expect(leader.replies[repetition] == .refused(.overloaded))
+        #expect(leader.replies.values.count { $0 == .refused(.overloaded) } == 43)
+        try finish(Array(1...Self.limit), &leader)
+        #expect(begun(leader) == Array(1...Self.limit))
     }
 }
 

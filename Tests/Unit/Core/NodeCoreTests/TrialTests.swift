@@ -80,4 +80,20 @@ import Testing
         #expect(record(trial, cluster)?.withdrawal == .trial)
         #expect(cluster.run(until: { record(trial, cluster) == nil }, atMost: 40_000))
     }
+
+    @Test func aTrialEndsAMinuteAfterItsLastRenewal() {
+        let cluster: TestCluster = TestCluster.ready()
+        cluster.tokens[trial] = ModelToken()
+        #expect(ask(cluster, .change(.tryEndpoint(trial, definition))) == .done)
+        let results: TrialResults = TrialResults(
+            Qualification(profile: .full, usedTokenObjects: false), after: .full)
+        let renewal: ClientRequest = .change(.hsm(.recordTrials(trial, results)))
+        for _ in 1...2 {
+            #expect(ask(cluster, renewal) == .done)
+            cluster.run(milliseconds: 45_000)
+            #expect(record(trial, cluster)?.withdrawal == .trial)
+        }
+        #expect(cluster.run(until: { record(trial, cluster) == nil }, atMost: 20_000))
+        #expect(ask(cluster, renewal) != .done && record(trial, cluster) == nil)
+    }
 }

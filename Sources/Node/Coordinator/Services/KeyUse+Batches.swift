@@ -97,6 +97,8 @@ extension KeyUse {
         var start: Instant = Clock.moment.now
         guard start < end else { return round }
         await send(&round, of: items, within: min(end - start, API.hsmTimeLimit))
+        // The cards of a late group have not had a try of their own.
+        if groups.contains(where: { $0.count > 1 }) { start = Clock.moment.now }
         // Sealed keys, and whatever an endpoint did not answer, take their own ways.
         var rest: ArraySlice<Int> = groups.joined().filter { round.results[$0] == nil }[...]
         while !rest.isEmpty, start < end {

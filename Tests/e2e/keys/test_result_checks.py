@@ -274,6 +274,18 @@ def test_failed_check_keeps_the_hsm_out_of_service_until_it_is_repaired(cluster,
     enable(cluster)
 
 
+def test_enabling_waits_for_a_test_that_outlasts_a_request(cluster):
+    with corrupt(cluster, FAULTY, ["C_Encrypt"]):
+        assert cluster.cli("endpoints", "check", FAULTY, ok=None).returncode != 0
+        wait_for("the fault", lambda: cluster.endpoint(FAULTY).get("fault"))
+    # None of these calls counts as hung.
+    slow = [f"{function} delay=9000 once" for function in ("C_Decrypt", "C_DeriveKey", "C_Verify")]
+    with module_rules(cluster, cluster.routes_to(FAULTY), slow):
+        assert cluster.error("endpoints", "enable", FAULTY) is None
+    assert not cluster.endpoint(FAULTY).get("fault")
+    cluster.settle()
+
+
 def test_known_answers_decide_between_two_hsms(cluster, cms):
     cluster.cli("endpoints", "drain", HEALTHY[1])
     wait_for("the drain", lambda: not cluster.endpoint(HEALTHY[1])["inService"])

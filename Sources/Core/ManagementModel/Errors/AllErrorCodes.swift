@@ -79,6 +79,7 @@ extension ManagementError.Code {
         .secretShown,
         .softwareStoreLocked,
         .storageReadOnly,
+        .testPending,
         .ticketRefused,
         .timeout,
         .transferFailed,

@@ -61,4 +61,9 @@ extension ManagementError.Code {
         "operation-failed", status: 503, topic: .endpoints, title: "No endpoint completed the operation",
         meaning: "No reachable endpoint completed the operation.",
         whatToDo: "Try another node, and see 'hsmcluster endpoints list'.")
+
+    package static let testPending = Self(
+        "test-pending", status: 409, topic: .endpoints, title: "The HSM is still being tested",
+        meaning: "The test of a faulty HSM continues. Repeat the request on the same node within a minute.",
+        whatToDo: "Repeat the command on the same node within a minute.")
 }

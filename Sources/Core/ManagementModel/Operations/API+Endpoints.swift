@@ -58,7 +58,7 @@ extension API {
 
     package static let enableEndpoint = ManagementOperation<EndpointName, NoBody, EndpointStatus>(
         "enableEndpoint", .post, "/v1/endpoints/{name}/enable", .endpoint(example: "hsm-d"),
-        for: .administrator, "Enable an endpoint", errors: [.endpointUnknown, .endpointFaulty])
+        for: .administrator, "Enable an endpoint", errors: [.endpointUnknown, .endpointFaulty, .testPending])
 
     package static let qualifyEndpoint = ManagementOperation<
         (name: EndpointName, keyTypes: [String]?), NoBody, EndpointCheck

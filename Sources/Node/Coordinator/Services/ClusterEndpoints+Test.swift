@@ -7,18 +7,37 @@ import NodeCore
 
 extension ClusterEndpoints {
     private static let testDeadline: Duration = .seconds(20)
+    /// Leaves a request the time to enable the endpoint afterwards.
+    private static let testResponseTime: Duration = .seconds(24)
 
     /// Throws unless a faulty HSM now passes its test. Its damaged master keys are excluded before it can serve them.
+    /// On a distant or busy HSM the test outlasts a request, so it runs as a job.
     func testIfFaulty(_ name: EndpointName, _ requestID: RequestID) async throws(ManagementError) {
         let view: CatalogView = try await catalogView()
         guard let fault = view.endpoints.first(where: { $0.name == name })?.fault else { return }
-        let end: ContinuousClock.Instant = .now + Self.testDeadline
-        let step: EndpointCheck.Step = await knownAnswerStep(name, after: fault)
+        // The fault names the job, so that a client which repeats the command with another request ID finds it too.
+        let id: RequestID = RequestID(high: 0, low: UInt64(truncatingIfNeeded: fault.detectedAt))
+        let check: EndpointCheck = try await qualifications.poll(
+            API.enableEndpoint.info, id, name, on: configuration.node, waiting: Self.testResponseTime
+        ) { [self] job throws(ManagementError) in
+            try await test(name, after: fault, for: job, requestID)
+        }
+        guard check.progress != nil else { return }
+        throw ManagementError(
+            .testPending, detail: "Node \(configuration.node) is still testing \(name).", requestID: requestID
+        )
+    }
+
+    private func test(
+        _ name: EndpointName, after fault: EndpointFault, for job: QualificationJob, _ requestID: RequestID
+    ) async throws(ManagementError) -> EndpointCheck {
+        let step: EndpointCheck.Step = await knownAnswerStep(name, after: fault, for: job)
         guard step.outcome == .passed else {
             throw ManagementError(
                 .endpointFaulty, detail: "\(name) stays out of service: \(step.detail).", requestID: requestID
             )
         }
+        let end: ContinuousClock.Instant = .now + Self.testDeadline
         let catalog: Catalog = await onLoop { $0.snapshot }.catalog
         // Newest first. A master key that is not reached in time is still compared or checked at each use.
         for key in catalog.keysInOrder.reversed()
@@ -30,6 +49,7 @@ extension ClusterEndpoints {
                 key.operation, endpoint: name, problem: ManagedKey.Replica.damaged)
             _ = try await ask(.change(exclusion), requestID: requestID)
         }
+        return EndpointCheck(endpoint: name, node: configuration.node, steps: [step])
     }
 
     func knownAnswerStep(
@@ -37,11 +57,16 @@ extension ClusterEndpoints {
     ) async -> EndpointCheck.Step {
         let title: String = EndpointCheck.Step.knownAnswers
         let request: EndpointRequest = .hsm(.testVectors(isThorough: fault != nil))
-        // A job would have the time to hang the token host of every node in turn, so it keeps to its own route.
+        // A job would have the time to hang the token host of every node in turn, so it keeps to one route. That of a
+        // check is the node's own, whereas any working route can show that a fault has ended.
         let answer: Result<EndpointReply, EndpointFailure> =
-            job == nil
-            ? await call(name, request, within: Self.testDeadline)
-            : await callOwnRoute(name, request, within: KeyTypeTrials.longDeadline)
+            if job == nil {
+                await call(name, request, within: Self.testDeadline)
+            } else if fault != nil, let route = await onLoop({ $0.snapshot }).routes(to: name).first {
+                await call(name, request, via: route, within: KeyTypeTrials.longDeadline)
+            } else {
+                await callOwnRoute(name, request, within: KeyTypeTrials.longDeadline)
+            }
         switch answer {
         case .success(.hsm(.wrongFunctions([], _, let rejecting?))) where !rejecting.isEmpty:
             return .init(

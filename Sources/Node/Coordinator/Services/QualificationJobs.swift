@@ -53,13 +53,12 @@ final class QualificationJobs: Sendable {
         var endpoint: EndpointName
     }
 
-    private static let responseTime: Duration = .seconds(2)
-
     private let jobs: Mutex<[Key: QualificationJob]> = Mutex([:])
 
     /// Starts the job of this request unless it exists, and returns its report or its progress.
     func poll(
         _ operation: OperationInfo, _ request: RequestID, _ endpoint: EndpointName, on node: NodeID,
+        waiting responseTime: Duration = .seconds(2),
         _ work: @escaping @Sendable (QualificationJob) async throws(ManagementError) -> EndpointCheck
     ) async throws(ManagementError) -> EndpointCheck {
         let key: Key = Key(operation: operation.id, request: request, endpoint: endpoint)
@@ -69,7 +68,7 @@ final class QualificationJobs: Sendable {
             jobs[key] = job
             return job
         }
-        guard let result = await job.result(by: .now + Self.responseTime) else {
+        guard let result = await job.result(by: .now + responseTime) else {
             var pending: EndpointCheck = EndpointCheck(endpoint: endpoint, node: node, steps: [])
             (pending.passed, pending.progress) = (false, job.progress)
             return pending

@@ -129,9 +129,16 @@ extension Endpoints {
         let id = request.idOrNew
         try await options.perform(access: try access ?? options.resolved()) {
             client throws(ManagementClientError) in
-            show(
-                try await client.call(operation, EndpointName(name), body: body, requestID: id), options,
-                hasWarned: hasWarned)
+            while true {
+                do throws(ManagementClientError) {
+                    let endpoint: EndpointStatus = try await client.call(
+                        operation, EndpointName(name), body: body, requestID: id)
+                    return show(endpoint, options, hasWarned: hasWarned)
+                } catch {
+                    // The node has waited before this response, and the test has a deadline.
+                    guard error.clusterError?.code == .testPending else { throw error }
+                }
+            }
         }
     }
 

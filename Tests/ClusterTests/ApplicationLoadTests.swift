@@ -3,7 +3,7 @@ import Testing
 
 // Applications under load while each of three token hosts is killed, its module crashed and frozen, its
 // sessions dropped, made busy, made to fail now and then, and taken away and brought back: real processes,
-// every result verified. How long a call may stall is measured (benchmarks/provider), not asserted.
+// every result verified. How long a call may stall is measured (benchmarks/run), not asserted.
 
 extension ClusterScenarios {
     @Suite struct ApplicationLoadTests {

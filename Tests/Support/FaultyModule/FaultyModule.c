@@ -109,6 +109,7 @@ typedef struct {
     long prime_search;     // nanoseconds for which the generation of an RSA key blocks searches and new objects
     long latency;          // nanoseconds that every operation takes besides
     long service;          // nanoseconds that a unit of the modelled HSM is taken by one operation; 0 for no model
+    int charges_requests;  // latency and service apply to every request, not only to operations
     int units;             // how many operations the modelled HSM does at once
     long queue;            // how many may wait for a unit before the HSM says that it is busy
 } plan_t;
@@ -179,6 +180,7 @@ static int understand(const char *line, plan_t *plan) {
         plan->latency = (long)(strtod(action, NULL) * 1e6);
         return 1;
     }
+    if (strcmp(name, "charge") == 0) return plan->charges_requests = strcmp(action, "requests") == 0;
     if (strcmp(name, "capacity") == 0) {
         double rate = strtod(action, NULL);
         long at_once = 1, queue = 1000000;
@@ -337,6 +339,18 @@ static int is_corrupted(const char *function) {
     return applies;
 }
 
+// False for the calls that the client of a network HSM answers by itself.
+static int is_request(const char *function) {
+    static const char *const local[] = {
+        "C_EncryptInit", "C_DecryptInit", "C_DigestInit", "C_SignInit", "C_VerifyInit", "C_FindObjects",
+        "C_FindObjectsFinal", "C_GetInfo", "C_GetSessionInfo", "C_GetSlotList",
+    };
+    for (size_t index = 0; index < sizeof local / sizeof *local; index++) {
+        if (strcmp(function, local[index]) == 0) return 0;
+    }
+    return 1;
+}
+
 // Carries out what is ordered for `function`. True when `result` is to be returned.
 static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE session, CK_RV *result) {
     note(function);
@@ -345,7 +359,7 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
     unsigned long value = 0;
     pthread_rwlock_rdlock(&lock);
     long latency = plan.latency, service = plan.service, queue = plan.queue, distance = plan.distance;
-    int count = plan.units;
+    int count = plan.units, is_charged = is_operation || (plan.charges_requests && is_request(function));
     for (int index = 0; index < plan.count && action == NOTHING; index++) {
         order_t *order = &plan.orders[index];
         int applies = strcmp(order->function, function) == 0
@@ -357,8 +371,8 @@ static int misbehave(const char *function, int is_operation, CK_SESSION_HANDLE s
     pthread_rwlock_unlock(&lock);
     lingers = action == LINGER;
     if (distance > 0) sleep_until(now() + distance);
-    if (is_operation ? latency > 0 || service > 0 : service > 0 && strcmp(function, "C_GetAttributeValue") == 0) {
-        *result = serve(is_operation ? latency : 0, service, count, queue);
+    if (is_charged ? latency > 0 || service > 0 : service > 0 && strcmp(function, "C_GetAttributeValue") == 0) {
+        *result = serve(is_charged ? latency : 0, service, count, queue);
         if (*result != CKR_OK) return 1;
     }
     switch (action) {

@@ -6,13 +6,9 @@ from e2e.support.commands import wait_for
 from e2e.support.session import software_encrypt
 
 CREATIONS = ("import", "generation")
-COLUMNS = {
-    "card key": ["card"],
-    "session keys": ["archival"],
-    "known keys": ["known key"],
-    "new or idle client": ["start", "first card"],
-    "new master key": CREATIONS,
-}
+# The tasks of a front end that is connected and busy.
+USES = {"card key": ["card"], "session keys": ["archival"], "known keys": ["known key"]}
+COLUMNS = USES | {"new or idle client": ["start", "first card"], "new master key": CREATIONS}
 DETECTION_SECONDS = 10
 
 
@@ -108,15 +104,22 @@ def problems(job):
     }
 
 
-def stall_table(job):
-    """The longest operation that ended during each kind of fault or the recovery from it, as Markdown."""
-    stalls = defaultdict(list)
+def longest_stalls(job):
+    """The milliseconds of the longest operation that ended during each kind of fault or the recovery, by column."""
+    columns, stalls = {kind: name for name, kinds in COLUMNS.items() for kind in kinds}, defaultdict(dict)
     for event in job.events():
-        stalls[periods_of(job, event)[-1].name, event["kind"]].append(event["end"] - event["start"])
+        if column := columns.get(event["kind"]):
+            row = stalls[periods_of(job, event)[-1].name]
+            row[column] = max(row.get(column, 0), (event["end"] - event["start"]) * 1000)
+    return stalls
+
+
+def stall_table(job):
+    """The longest stalls as Markdown."""
+    stalls = longest_stalls(job)
     rows = [["fault", "times", *(f"{name} (ms)" for name in COLUMNS)], ["---", *["---:"] * (len(COLUMNS) + 1)]]
     for name, times in Counter(period.name for period in job.periods).items():
-        rows.append([name, str(times)])
-        for kinds in COLUMNS.values():
-            found = [stall for kind in kinds for stall in stalls[name, kind]]
-            rows[-1].append(f"{max(found) * 1000:.0f}" if found else "-")
+        rows.append(
+            [name, str(times), *(f"{stalls[name][one]:.0f}" if one in stalls[name] else "-" for one in COLUMNS)]
+        )
     return "".join(f"| {' | '.join(row)} |\n" for row in rows)

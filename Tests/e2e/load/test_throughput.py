@@ -17,9 +17,8 @@ SECONDS = 10
 pytestmark = [pytest.mark.long, pytest.mark.exclusive, network_hsms(PARTITION)]
 
 
-@pytest.mark.parametrize("distance", [0, 100])
-@pytest.mark.parametrize("transaction", CAPACITIES)
-def test_useful_throughput_holds_at_twice_the_capacity(cluster, transaction, distance):
+def peak_and_overload(cluster, transaction, distance):
+    """The outcomes at the peak, and at twice its rate."""
     model = modelled(cluster, distance, CAPACITIES[transaction])
     with Applications(cluster, PARTITION, PROCESSES) as applications, model:
 
@@ -27,6 +26,12 @@ def test_useful_throughput_holds_at_twice_the_capacity(cluster, transaction, dis
             return applications.begin([transaction], WARM_UP_SECONDS, SECONDS, **load).outcomes()
 
         peak = max((run(callers=callers) for callers in CALLERS), key=lambda outcomes: outcomes["OK"])
-        overloaded = run(rate=2 * peak["OK"] / SECONDS)
+        return peak, run(rate=2 * peak["OK"] / SECONDS)
+
+
+@pytest.mark.parametrize("distance", [0, 100])
+@pytest.mark.parametrize("transaction", CAPACITIES)
+def test_useful_throughput_holds_at_twice_the_capacity(cluster, transaction, distance):
+    peak, overloaded = peak_and_overload(cluster, transaction, distance)
     print(f"{transaction} at {distance} ms: peak {dict(peak)}, overloaded {dict(overloaded)}")
     assert overloaded["OK"] > 0.9 * peak["OK"]

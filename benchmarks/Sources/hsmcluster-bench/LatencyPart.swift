@@ -103,18 +103,5 @@ struct LatencyPart {
                 y: "ms per call",
                 isLogarithmic: true, series: [.init(name: "calls", points: shown, isDots: true)],
                 marks: marks.map { .init(x: (($0 - begin) / 1_000).rounded(toPlaces: 3), text: "kill -9") }))
-        let worst = marks.map { mark in
-            dots.filter { $0[0] >= mark && $0[0] < mark + 1_500 }.map { $0[1] }.max() ?? 0
-        }
-        section.tables.append(
-            .init(
-                columns: ["", "longest call, ms"],
-                rows: worst.enumerated().map {
-                    ["kill -9 of token host \($0.offset + 1)", figure($0.element)]
-                }))
-        section.ratios.append(
-            .init(
-                "longest call after kill -9 of a token host, ms", of: [worst.max() ?? 0], goal: 100,
-                isMost: true))
     }
 }

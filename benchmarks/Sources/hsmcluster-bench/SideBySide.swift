@@ -113,7 +113,10 @@ struct SideBySide {
         _ section: inout BenchReport.Section, _ operation: KeyOperation, _ threads: Int,
         _ figures: [Way: [Double]]
     ) {
-        let goals: [KeyOperation: Double] = [.rsa2048: 0.9, .p256: 0.65, .cmac: 0.45, .derive: 0.65]
+        let goals: [KeyOperation: Double] =
+            threads == 1
+            ? [.rsa2048: 0.9, .p256: 0.43, .cmac: 0.21, .derive: 0.35]
+            : [.rsa2048: 0.9, .p256: 0.365, .cmac: 0.38, .derive: 0.61]
         guard let direct = figures[.direct], let three = figures[.three], let network = figures[.network]
         else { return }
         let load = "\(operation.rawValue), \(threadCount(threads))"

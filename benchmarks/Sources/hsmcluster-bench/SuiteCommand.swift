@@ -10,6 +10,7 @@ import NIOPosix
 
 struct SuiteCommand: AsyncParsableCommand {
     enum Part: String, ExpressibleByArgument, CaseIterable {
+        case transactions, overload, stalls, changes, keys
         case path, provider, network, capacity, latency, scaling, control, derive, engine, idle
         /// Needs a running cluster.
         var needsCluster: Bool { [.provider, .network, .control, .derive, .engine, .idle].contains(self) }
@@ -63,6 +64,8 @@ struct SuiteCommand: AsyncParsableCommand {
         for part in Part.allCases where only.contains(part) && !part.needsCluster {
             await report.add(part) {
                 switch part {
+                case .transactions, .overload, .stalls, .changes, .keys:
+                    try PythonPart(context: context, name: part.rawValue).measure(basePort: basePort)
                 case .path: try await PathPart(context: context).measure(basePort: basePort)
                 case .capacity: try await RemoteCapacityPart(context: context).measure(basePort: basePort)
                 case .latency: try await LatencyPart(context: context).measure()

@@ -2,7 +2,6 @@
 
 import ctypes
 import re
-import time
 from pathlib import Path
 
 import pytest
@@ -14,15 +13,13 @@ from e2e.support.session import AES
 from e2e.vendors.cms import Application
 
 PARTITION = "cms"
-# The allocator and the caches fill with these.
-FIRST_CLIENTS = 500
+# The allocator and the caches fill with these. A node needs more of them than a token host.
+FIRST_CLIENTS = 2500
 CLIENTS = 1500
 # A token host forgets destroyed session keys 1,024 at a time, and each key is on two of the three.
 FIRST_KEYS = 2500
 # Less than a ring's first page, a TLS connection or a client's record, and above the allocator's fluctuation.
 BYTES_PER_CLIENT = 256
-# With or without clients, a node adds to its log until the next snapshot, and to its usage history for an hour.
-NODE_BYTES_PER_SECOND = 1024
 
 # With one node, each token host sees every client.
 pytestmark = [pytest.mark.long, pytest.mark.limit(1800), network_hsms(PARTITION, nodes=1)]
@@ -81,16 +78,16 @@ def test_memory_levels_off_under_client_churn(cluster, transactions):
     churn(cluster, FIRST_CLIENTS, *transactions)
     _, *hosts = processes = cluster.processes(1)
     memory, held = list(map(resident_bytes, processes)), resources(hosts)
-    keys, start = session_keys(cluster), time.monotonic()
+    keys = session_keys(cluster)
 
     churn(cluster, CLIENTS, *transactions)
 
     assert cluster.processes(1) == processes
     wait_for("the clients' descriptors and threads to be released", lambda: resources(hosts) <= held)
     of_node, *of_hosts = (resident_bytes(process) - before for process, before in zip(processes, memory, strict=True))
-    keys, seconds = session_keys(cluster) - keys, round(time.monotonic() - start)
+    keys = session_keys(cluster) - keys
     leak = softhsm_bytes_per_key(cluster)
-    print(f"{CLIENTS} clients in {seconds} s, and {keys} session keys, of which SoftHSM keeps {leak} bytes each")
+    print(f"{CLIENTS} clients and {keys} session keys, of which SoftHSM keeps {leak} bytes each")
     print(f"the node grew by {of_node} bytes, and its token hosts by {of_hosts}")
     assert sum(of_hosts) <= len(hosts) * CLIENTS * BYTES_PER_CLIENT + keys * leak
-    assert of_node <= CLIENTS * BYTES_PER_CLIENT + seconds * NODE_BYTES_PER_SECOND
+    assert of_node <= CLIENTS * BYTES_PER_CLIENT

@@ -151,7 +151,7 @@ final class GatewayStage {
             servers.append(server)
         }
         try publish()
-        for node in 1...nodes { gateways.append(try gateway(UInt64(node), limits: limits)) }
+        for index in 0..<nodes { gateways.append(try gateway(UInt64(index + 1), limits: limits)) }
     }
 
     deinit {

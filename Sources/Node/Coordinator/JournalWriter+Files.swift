@@ -2,6 +2,8 @@ import Glibc
 import JournalFile
 import TokenHostLink
 
+// The node replaces a journal's file by renaming, so that no reader sees a part of a snapshot.
+
 extension JournalWriter {
     /// A journal that only the service's user may read, unless `mode` says otherwise.
     init(path: String, mode: mode_t = 0o600) {

@@ -41,7 +41,6 @@ final class DataWorker: RingWorker {
 
     /// The cluster key that the current request computes with, and how many times.
     var usedKey: (identifier: [UInt8], count: Int)?
-
     /// The cluster key that the current attempt was last authorized for. It saves further lookups in the key policy.
     var authorizedKey: (identifier: [UInt8], rules: [ObjectAttribute])?
 
@@ -364,9 +363,7 @@ final class DataWorker: RingWorker {
     func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
         let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
         let known: ObjectHandle? = service.handles.withLock { handles in
-            guard let handle = handles[reference] else { return nil }
-            if !handle.isValid { handles[reference] = nil }
-            return handle
+            handles[reference].flatMap { $0.isValid ? $0 : handles.removeValue(forKey: reference) }
         }
         if let known, known.isValid { return known }
         if known != nil { service.proofs.invalidate(identifier) }

@@ -138,8 +138,8 @@ extension TokenOperator {
     /// More than eight would take more of the HSM's room than a session of an application may.
     private static let keysOfSession: ClosedRange<Int> = 3...8
 
-    /// The keys that are the leading part of an encryption, as objects that cannot be read. Nil where the token does not
-    /// make one, or where it would be another one (its parity, its form).
+    /// The keys that are the leading part of an encryption, as objects that cannot be read. Nil where the token does
+    /// not make one, or where it would be another one (its parity, its form).
     private func deriveInside(_ plans: [DiversificationPlan], from master: MasterObject) throws
         -> [DerivedKey?]
     {

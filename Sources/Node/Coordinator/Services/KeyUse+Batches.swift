@@ -71,8 +71,9 @@ extension KeyUse {
             results.merge(round.results) { _, new in new }
         }
         await CrashedHosts.$current.withValue(CrashedHosts()) {
-            // The groups run on all HSMs at once. If their kind of item crashes the module, they would crash every token
-            // host before the first crash is known, so one item goes ahead. Half of the time is kept for the others.
+            // The groups run on all HSMs at once. If their kind of item crashes the module, they would crash every
+            // token host before the first crash is known, so one item goes ahead. Half of the time is kept for the
+            // others.
             let kept: Duration = items.count > 1 ? patience / 2 : .zero
             note(await perform(groups.take(slots: 1), of: items, slots: 1, until: end - kept))
             await withTaskGroup(of: Round.self) { rounds in

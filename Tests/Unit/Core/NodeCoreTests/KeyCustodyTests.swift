@@ -12,7 +12,7 @@ import WireFormat
 @testable import NodeCore
 
 /// A log in memory, where everything is agreed at once.
-private struct MemoryLog {
+struct MemoryLog {
     let term = Term(1)
     private var lastIndex = LogIndex.zero
 
@@ -38,7 +38,7 @@ private struct MemoryLog {
 }
 
 /// A leader that has nothing but the custody of the keys.
-private struct Leader {
+struct ModelLeader {
     var known = Knowledge()
     var custody: KeyCustody
     var log = MemoryLog()
@@ -264,74 +264,6 @@ private struct Leader {
     }
 }
 
-@Suite struct KeyShareTests {
-    private static let flooding: SlotNumber = Partition.defaultSlot
-    private static let flood: ClosedRange<UInt64> = 1...60
-    /// Six for each of three HSMs.
-    private static let limit: UInt64 = 18
-
-    private static func id(_ number: UInt64) -> RequestID { RequestID(high: 3, low: number) }
-
-    private static func generation(_ number: UInt64) -> ClientRequest {
-        let template: [ObjectAttribute] = [
-            ObjectAttribute(CKA.VALUE_LEN, number: 32), ObjectAttribute(CKA.ENCRYPT, true),
-        ]
-        let key: ApplicationKey = ApplicationKey(
-            mechanism: CKM.AES_KEY_GEN, template: template, publicTemplate: nil)
-        return .objects(.generate(key), requestID: id(number))
-    }
-
-    /// No HSM finishes a generation.
-    private func flooded() throws -> Leader {
-        var leader: Leader = try Leader()
-        leader.stalling = "generate"
-        for number in Self.flood { _ = try leader.ask(Self.generation(number), number, in: Self.flooding) }
-        try leader.run(.milliseconds(100))
-        return leader
-    }
-
-    private func begun(_ leader: Leader) -> [UInt64] {
-        Self.flood.filter { leader.known.catalog.key(ofRequest: Self.id($0)) != nil }
-    }
-
-    private func finish(_ numbers: [UInt64], _ leader: inout Leader) throws {
-        for key in numbers.compactMap({ leader.known.catalog.key(ofRequest: Self.id($0)) }) {
-            try leader.commit(.failKey(key.operation, reason: "test"))
-        }
-        try leader.run(.milliseconds(100))
-    }
-
-    @Test func aFloodWaitsInOrder() throws {
-        var leader: Leader = try flooded()
-        #expect(begun(leader) == Array(1...Self.limit) && leader.stalled.count == Self.limit)
-        #expect(leader.replies.isEmpty)
-        try finish([3, 4], &leader)
-        #expect(begun(leader) == Array(1...Self.limit + 2))
-    }
-
-    @Test func anotherPartitionGetsItsShareAtOnce() throws {
-        var leader: Leader = try flooded()
-        try leader.commit(
-            .partitions(.create(name: "quiet", tokenLabel: "quiet", PartitionSettings()), Self.id(99)))
-        let quiet: SlotNumber = Self.flooding + 1
-        for number in UInt64(101)...120 { _ = try leader.ask(Self.generation(number), number, in: quiet) }
-        #expect(leader.known.catalog.pendingKeys.count { $0.partition == quiet } == Self.limit / 2)
-        try finish(Array(1...Self.limit), &leader)
-        #expect(begun(leader) == Array(1...Self.limit + Self.limit / 2))
-    }
-
-    @Test func aRequestThatIsRejectedAfterItsWaitCreatesNoKey() throws {
-        var leader: Leader = try flooded()
-        try leader.run(.seconds(10))
-        let repetition: Ticket = try leader.ask(Self.generation(30), 130, in: Self.flooding)
-        try leader.run(.seconds(11))
-        #expect(leader.replies[repetition] == .refused(.overloaded))
-        #expect(leader.replies.values.count { $0 == .refused(.overloaded) } == 43)
-        try finish(Array(1...Self.limit), &leader)
-        #expect(begun(leader) == Array(1...Self.limit))
-    }
-}
-
 @Suite struct KeyCustodyTests {
     private let generation = ClientRequest.generateKey(
         ClientRequest.GenerateKey(
@@ -343,52 +275,52 @@ private struct Leader {
     }
 
     @Test func aKeyIsMadeOnOneEndpointAndCopiedToTheOthers() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         let ticket = try leader.ask(generation, 1)
         try leader.run(.seconds(1))
         let made = try #require(key(leader.replies[ticket]))
-        #expect(made.state == .usable && made.verifiedEndpoints == Leader.names)
+        #expect(made.state == .usable && made.verifiedEndpoints == ModelLeader.names)
         #expect(leader.tokens.values.allSatisfy { $0.count == 1 })
     }
 
     @Test func aRestrictionThatRulesOutARequestedKeyIsTriedAgain() throws {
-        var leader = try Leader(hasLargeTokens: true)
+        var leader = try ModelLeader(hasLargeTokens: true)
         var found = Qualification(profile: .full, usedTokenObjects: true)
         found.profile.restrictions = [HSMRestriction.noImport.rawValue]
-        for name in Leader.names {
+        for name in ModelLeader.names {
             try leader.commit(.hsm(.recordTrials(name, TrialResults(found, after: .full))))
         }
         leader.profile = found.profile
         // The retests of the loss are then more than ten minutes apart.
         try leader.run(.seconds(1_700))
         leader.profile = .full
-        #expect(Leader.names.allSatisfy { leader.known.catalog.profile(of: $0).has(.noImport) })
+        #expect(ModelLeader.names.allSatisfy { leader.known.catalog.profile(of: $0).has(.noImport) })
         #expect(key(try leader.generate(1)) == nil)
         try leader.run(.seconds(1))
         #expect(key(try leader.generate(2))?.state == .usable)
     }
 
     @Test func aSourceWhoseWrappedKeyIsRejectedIsTested() throws {
-        var leader = try Leader(hasLargeTokens: true)
+        var leader = try ModelLeader(hasLargeTokens: true)
         leader.wrapsWrongly = true
         _ = try leader.ask(generation, 1)
         try leader.run(.seconds(3))
-        let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
+        let faulty = ModelLeader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
         #expect(!faulty.isEmpty && Set(faulty) == leader.wrongSources)
     }
 
     @Test func aKeyWhoseFirstProofWasWrongIsGeneratedAgainElsewhere() throws {
-        var leader = try Leader(hasLargeTokens: true)
+        var leader = try ModelLeader(hasLargeTokens: true)
         leader.isNextProofWrong = true
         let made = try #require(key(try leader.generate(1)))
-        let faulty = Leader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
+        let faulty = ModelLeader.names.filter { leader.known.catalog.endpoints[$0]?.fault != nil }
         #expect(made.state == .usable && made.generated?.proof.probe == "42")
         #expect(made.attempts.count == 2 && Set(made.attempts.map(\.endpoint)).count == 2 && faulty.isEmpty)
     }
 
     @Test func aKeyIsUsableOnceItsMinimumOfCopiesIsProved() throws {
-        var leader = try Leader()
-        leader.failing[Leader.copying] = "import"
+        var leader = try ModelLeader()
+        leader.failing[ModelLeader.copying] = "import"
         let ticket = try leader.ask(generation, 1)
         try leader.run(.seconds(1))
         let made = try #require(key(leader.replies[ticket]))
@@ -396,20 +328,20 @@ private struct Leader {
     }
 
     @Test func anEndpointThatFailsIsTriedAgain() throws {
-        var leader = try Leader()
-        leader.failing[Leader.copying] = "import"
+        var leader = try ModelLeader()
+        leader.failing[ModelLeader.copying] = "import"
         let ticket = try leader.ask(generation, 1)
         try leader.run(.seconds(1))
         let made = try #require(key(leader.replies[ticket]))
         #expect(made.verifiedEndpoints.count == 2)
         leader.failing = [:]
         try leader.run(.seconds(2))
-        #expect(leader.known.catalog.keys[made.operation]?.verifiedEndpoints == Leader.names)
+        #expect(leader.known.catalog.keys[made.operation]?.verifiedEndpoints == ModelLeader.names)
     }
 
     @Test func anUnreachableTargetIsNoReasonToUseAFaultySource() throws {
-        var leader = try Leader()
-        leader.failing[Leader.copying] = "import"
+        var leader = try ModelLeader()
+        leader.failing[ModelLeader.copying] = "import"
         let made = try #require(key(try leader.generate(1)))
         let fault = EndpointFault(reason: "wrong", suspectSince: nil, detectedAt: 0, keys: [], cards: [])
         try leader.commit(.hsm(.recordFault(made.sources[0], fault)))
@@ -419,7 +351,7 @@ private struct Leader {
     }
 
     @Test func theOldestOfManyMasterKeysIsRepairedBeforeALargeTokenHasBeenRead() throws {
-        var leader = try Leader(hasLargeTokens: true)
+        var leader = try ModelLeader(hasLargeTokens: true)
         for number: UInt64 in 1...68 {
             let request = ClientRequest.GenerateKey(
                 requestID: RequestID(high: 2, low: number), keyStore: nil, algorithm: .aes256)
@@ -427,12 +359,12 @@ private struct Leader {
             try leader.run(.seconds(1))
         }
         let keys = leader.known.catalog.masterKeysInOrder
-        #expect(keys.count { $0.verifiedEndpoints == Leader.names } == 68)
+        #expect(keys.count { $0.verifiedEndpoints == ModelLeader.names } == 68)
         let oldest = try #require(keys.first?.generated?.identity.bytes)
-        leader.tokens[Leader.copying]?[oldest] = nil
+        leader.tokens[ModelLeader.copying]?[oldest] = nil
         leader.searched = [:]
         try leader.run(.seconds(90))
-        #expect(leader.tokens[Leader.copying]?[oldest] != nil)
+        #expect(leader.tokens[ModelLeader.copying]?[oldest] != nil)
     }
 
     private func isBlockedByLostLabels(_ reply: ClientReply?) -> Bool {
@@ -441,11 +373,11 @@ private struct Leader {
     }
 
     @Test func noLabelIsAllocatedAfterARecoveryUntilEveryHSMHasBeenSearched() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         let lost = KeyIdentity(operation: OperationID(high: 9, low: 9), term: Term(1), attempt: 1)
-        leader.plant("CMS MK 4101", identity: lost.bytes, checkValue: "7", on: Leader.copying)
-        leader.failing[Leader.copying] = "scan"
+        leader.plant("CMS MK 4101", identity: lost.bytes, checkValue: "7", on: ModelLeader.copying)
+        leader.failing[ModelLeader.copying] = "scan"
         leader.recoverFromQuorumLoss()
         #expect(isBlockedByLostLabels(try leader.generate(1)))
 
@@ -460,9 +392,9 @@ private struct Leader {
     }
 
     @Test func aZeroizedHSMDoesNotCountAsSearched() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
-        leader.zeroized = [Leader.copying]
+        leader.zeroized = [ModelLeader.copying]
         leader.recoverFromQuorumLoss()
         #expect(isBlockedByLostLabels(try leader.generate(1, label: "CMS MK 4099")))
         try leader.change(.reserveLabels(through: "CMS MK 4110"))
@@ -472,32 +404,32 @@ private struct Leader {
     }
 
     @Test func aReplacementThatScansCannotShowIsReported() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         let made = try #require(key(try leader.generate(1)))
-        leader.plant(made.label, identity: [1], checkValue: "42", on: Leader.names[0])
+        leader.plant(made.label, identity: [1], checkValue: "42", on: ModelLeader.names[0])
         try leader.run(.seconds(11))
-        #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]).isEmpty)
-        leader.plant(made.label, identity: [1], checkValue: "43", on: Leader.names[0])
+        #expect(leader.known.catalog.labelConflicts(on: ModelLeader.names[0]).isEmpty)
+        leader.plant(made.label, identity: [1], checkValue: "43", on: ModelLeader.names[0])
         leader.now = leader.now + .seconds(3_600)
         try leader.run(.seconds(11))
-        #expect(leader.known.catalog.labelConflicts(on: Leader.names[0]) == [made.label])
+        #expect(leader.known.catalog.labelConflicts(on: ModelLeader.names[0]) == [made.label])
     }
 
     @Test func anotherKeyUnderALabelIsReportedUntilItIsGone() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         let made = try #require(key(try leader.generate(1)))
-        leader.plant(made.label, identity: [1], checkValue: "42", on: Leader.names[0])
-        leader.plant(made.label, identity: [2], checkValue: "43", on: Leader.names[1])
+        leader.plant(made.label, identity: [1], checkValue: "42", on: ModelLeader.names[0])
+        leader.plant(made.label, identity: [2], checkValue: "43", on: ModelLeader.names[1])
         for _ in 1...2 {
             try leader.run(.seconds(11))
-            #expect(Leader.names.map(leader.known.catalog.labelConflicts) == [[], [made.label], []])
+            #expect(ModelLeader.names.map(leader.known.catalog.labelConflicts) == [[], [made.label], []])
             leader.restart()
         }
         leader.unknown = [:]
         try leader.run(.seconds(11))
-        #expect(Leader.names.flatMap(leader.known.catalog.labelConflicts).isEmpty)
+        #expect(ModelLeader.names.flatMap(leader.known.catalog.labelConflicts).isEmpty)
     }
 
     /// The clock is behind when the key is destroyed, or ahead afterwards.
@@ -505,7 +437,7 @@ private struct Leader {
         .enabled(if: TestSelection.longSimulations),
         arguments: [(-864_000, 1_000), (0, 864_000)] as [(Int64, Int64)])
     func aWrongClockDoesNotShortenTheDeletionDelay(atDeletion: Int64, afterwards: Int64) throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         try leader.change(.setPolicy(deletionDelay: 700, deletedKeyLimit: nil, rotationPeriod: nil))
         let operation = try #require(key(try leader.generate(1))).operation
@@ -524,11 +456,11 @@ private struct Leader {
 
     @Test(arguments: [true, false])
     func aDrainedHSMWrapsKeysForRecoveryUnlessItIsFaulty(isFaulty: Bool) throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         let made = try #require(key(try leader.generate(1)))
         let fault = EndpointFault(reason: "wrong", suspectSince: nil, detectedAt: 0, keys: [], cards: [])
-        for name in Leader.names {
+        for name in ModelLeader.names {
             try leader.commit(isFaulty ? .hsm(.recordFault(name, fault)) : .drainEndpoint(name))
         }
         let modulus = [UInt8](repeating: 0xFF, count: 256)
@@ -539,7 +471,7 @@ private struct Leader {
     }
 
     @Test func twoHSMsWrapAKeyAfterAnUpgradeAndAFaultDeletesNoCopy() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         leader.hasOlderMembers = true
         try leader.establish()
         let recoveryKey = TransportPublicKey(
@@ -564,13 +496,13 @@ private struct Leader {
     /// A key reached a zeroized token, which then looked like another cluster's (simulator, seed 810275).
     @Test(arguments: [true, false])
     func aRestoredClusterDoesNotChangeATokenThatHasLostItsMarker(storesMarker: Bool) throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         try leader.establish()
         let backup = CatalogBackup(
             cluster: "test", node: NodeID(1), madeAt: 0, index: .zero, term: .zero, rows: [])
         leader.recoverFromQuorumLoss()
         leader.known.catalog.beginIncarnation(cluster: "test", from: backup, on: NodeID(1), at: 0)
-        let name = Leader.names[0]
+        let name = ModelLeader.names[0]
         let owner = try #require(leader.known.catalog.recovery.settings?.owner)
         let marker = storesMarker ? OwnerMarker(sequence: 2, owner: owner) : nil
         let ownership = TokenOwnership(marker: marker, isOwned: true, isZeroized: false)
@@ -588,7 +520,7 @@ private struct Leader {
     }
 
     @Test func anImportWhoseKeyDiedWithItsLeaderIsGivenUp() throws {
-        var leader = try Leader()
+        var leader = try ModelLeader()
         let imported = ClientRequest.ImportKey(
             requestID: RequestID(high: 2, low: 2), keyStore: nil, algorithm: .aes256,
             keyCheckValue: "123579", packages: [])

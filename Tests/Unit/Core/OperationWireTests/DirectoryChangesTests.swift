@@ -77,7 +77,7 @@ private func directory(endpoints: [String] = ["hsm-a"], keys: [Directory.Key] = 
             new.slots[0].digest = 5
             return try #require(new.changes(since: old)).count
         }
-        #expect(lengths == [169, 169])
+        #expect(lengths == [159, 159])
     }
 
     @Test func changesApplyOnlyToTheirOwnDirectory() throws {

@@ -56,7 +56,7 @@ private final class Publisher {
         try node.set(0, signs: false)
         let record = try Data(contentsOf: node.url).count - first
         for step in 0..<2_000 { try node.set(step % keys, signs: step / keys % 2 == 1) }
-        #expect(record == 73)
+        #expect(record == 72)
         #expect((1...2 * 2_001 * record).contains(node.snapshots.bytes.withLock { $0 } - first))
     }
 

@@ -63,9 +63,14 @@ import TokenHostLink
                     ).body
                 else { throw Missing(description: "no package") }
                 try expect(Number.functionNotPermitted, from: other, .restore(packages[0]))
-                try Data([UInt8(index)]).write(
-                    to: URL(filePath: host.endpoint.folder + "/objects-\(index + 1)"))
-                #expect(try owner.bytes(.listObjects(page: 0)) == [UInt8(index)])
+                let list = try PublishedObjectList(
+                    header: ObjectListHeader(digest: UInt64(index), applied: 1),
+                    content: Directory(
+                        epoch: 1, clusterName: "", tokenLabel: "", tokenSerialNumber: "", endpoints: [],
+                        mechanisms: [], keys: [])
+                ).encode()
+                try Data(list).write(to: URL(filePath: host.endpoint.folder + "/objects-\(index + 1)"))
+                #expect(try owner.bytes(.listObjects(page: 0)) == list)
             }
             try expect(Number.userNotLoggedIn, from: try host.connect(as: nil), .listObjects(page: 0))
             try expect(Number.pinIncorrect, from: clients[0], login("shop", "correct horse"))

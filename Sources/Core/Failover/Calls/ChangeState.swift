@@ -4,10 +4,13 @@ import ClusterModel
 
 /// What is known about the change that a call asks for.
 struct ChangeState {
+    private static let longestPause: Duration = .milliseconds(500)
+
     private var mayHaveEffect: Bool = false
     /// The routes that may have passed the change on, and have not reported its outcome.
     private var unresolved: EndpointSet = EndpointSet()
     private var polls: Int = 0
+    private var paused: Duration = .zero
 
     mutating func note(_ reply: ReplyClass, on route: Int) {
         switch reply {
@@ -25,9 +28,13 @@ struct ChangeState {
         }
     }
 
+    /// Hundreds of callers may wait in a queue for seconds, so a late outcome is fetched up to a tenth later.
     mutating func nextPause() -> Duration {
-        defer { polls += 1 }
-        return min(CallLimits.pollPause.lowerBound * (1 << min(polls, 8)), CallLimits.pollPause.upperBound)
+        let usual: Duration = min(
+            CallLimits.pollPause.lowerBound * (1 << min(polls, 8)), CallLimits.pollPause.upperBound)
+        let pause: Duration = max(usual, min(paused / 10, Self.longestPause))
+        (polls, paused) = (polls + 1, paused + pause)
+        return pause
     }
 
     func qualifying(_ error: CallError) -> CallError {

@@ -11,8 +11,6 @@ struct WaitingObject: Sendable {
     var importedCheckValue: String?
     var asking: KeyCustody.Asking
     var arrivedAt: Instant
-    /// It could be submitted when it was last examined, but its partition had no room; see `KeyShares`.
-    var isQueued: Bool = false
 }
 
 extension KeyCustody {
@@ -27,51 +25,56 @@ extension KeyCustody {
     }
 
     mutating func advanceWaitingObjects() {
-        guard !waitingObjects.isEmpty else { return }
+        guard !waitingObjects.isEmpty || !objectQueues.isEmpty else { return }
         unappliedObjects = unappliedObjects.filter { moment.now - $0.value.at < settings.callDeadline }
         var shares: KeyShares = keyShares
-        let items: [WaitingObject] = waitingObjects
-        waitingObjects = []
+        let items: [WaitingObject] = exchange(&waitingObjects, with: [])
+        for partition in objectQueues.keys.sorted() {
+            for item in objectQueues[partition]?.removeExpired(at: moment.now) ?? [] where !awaitsKey(item) {
+                rejectAsOverload(item)
+            }
+            while objectQueues[partition]?.isEmpty == false, shares.hasRoom(in: partition) {
+                for item in objectQueues[partition]?.removeFirst() ?? [] { advance(item, &shares) }
+            }
+            if objectQueues[partition]?.isEmpty == true { objectQueues[partition] = nil }
+        }
         for item in items { advance(item, &shares) }
-        rejectOverload()
     }
 
-    /// Rejects the queued requests that have waited too long, and those beyond their partition's queue.
-    private mutating func rejectOverload() {
-        var counts: [SlotNumber: Int] = [:]
-        var rejected: Set<RequestID> = []
-        for item in waitingObjects where item.isQueued {
-            counts[item.asking.partition, default: 0] += 1
-            // A node holds `pendingRequests` for all partitions together.
-            if counts[item.asking.partition, default: 0] > settings.pendingRequests / 4
-                || moment.now - item.arrivedAt > settings.generationDeadline
-                    + settings.primeSearch(for: item.key)
-            {
-                rejected.insert(item.requestID)
-            }
-        }
-        guard !rejected.isEmpty else { return }
-        // Repetitions end too, or the key could be created after its request has been rejected.
-        for item in waitingObjects where rejected.contains(item.requestID) {
-            imports[ImportID(request: item.requestID, checkValue: item.importedCheckValue)] = nil
-            answer(item.asking.ticket, .refused(.overloaded))
-        }
-        waitingObjects.removeAll { rejected.contains($0.requestID) }
+    private mutating func enqueue(_ item: WaitingObject) {
+        let partition: SlotNumber = item.asking.partition
+        // A node holds `pendingRequests` for all partitions together. A repetition is never rejected alone, or the key
+        // could be created after its request has been rejected.
+        guard
+            objectQueues[partition]?.count ?? 0 < settings.pendingRequests / 4
+                || objectQueues[partition]?.contains(item.requestID) == true
+        else { return rejectAsOverload(item) }
+        let end: Instant = item.arrivedAt + settings.generationDeadline + settings.primeSearch(for: item.key)
+        objectQueues[partition, default: ObjectQueue()].append(item, expiringAt: end)
+    }
+
+    private mutating func rejectAsOverload(_ item: WaitingObject) {
+        imports[ImportID(request: item.requestID, checkValue: item.importedCheckValue)] = nil
+        answer(item.asking.ticket, .refused(.overloaded))
+    }
+
+    /// False unless the catalog has the request's key, whose outcome the request then gets.
+    private mutating func awaitsKey(_ item: WaitingObject) -> Bool {
+        guard let key = catalog.key(ofRequest: item.requestID),
+            key.application?.mechanism == item.key.mechanism, key.partition == item.asking.partition
+        else { return false }
+        awaitKey(key, for: item.asking.ticket)
+        return true
     }
 
     private mutating func advance(_ item: WaitingObject, _ shares: inout KeyShares) {
-        var item: WaitingObject = item
+        guard !awaitsKey(item) else { return }
         let (ticket, partition): (Ticket, SlotNumber) = (item.asking.ticket, item.asking.partition)
-        if let key = catalog.key(ofRequest: item.requestID), key.application?.mechanism == item.key.mechanism,
-            key.partition == partition
-        {
-            return awaitKey(key, for: ticket)
-        }
+        // It gets the outcome of the queued request.
+        guard objectQueues[partition]?.contains(item.requestID) != true else { return enqueue(item) }
         // A repetition adds no work, and the cluster's own keys are not queued behind an application's.
         let isRepetition: Bool = unappliedObjects[item.requestID] != nil
         let hasTurn: Bool = isRepetition || item.requestID.isReserved || shares.hasRoom(in: partition)
-        if item.isQueued, !hasTurn { return waitingObjects.append(item) }
-        item.isQueued = false
         if item.key.kind?.isPair == false,
             let refusal = catalog.labelRefusal(for: item.key.template, in: partition)
         {
@@ -82,10 +85,7 @@ extension KeyCustody {
             guard isPremature(refusal, for: item) else { return answer(ticket, .refused(refusal)) }
             return waitingObjects.append(item)
         }
-        guard hasTurn else {
-            item.isQueued = true
-            return waitingObjects.append(item)
-        }
+        guard hasTurn else { return enqueue(item) }
         if !isRepetition { shares.noteKey(in: partition) }
         unappliedObjects[item.requestID] = (partition, moment.now)
         submit(

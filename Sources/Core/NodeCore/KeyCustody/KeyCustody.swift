@@ -43,8 +43,10 @@ struct KeyCustody: Sendable {
     var trials: [EndpointName: Instant] = [:]
     /// Generate requests that wait for scans before a number is given out.
     var waiting: [WaitingGeneration] = []
-    /// Requests for applications' keys that wait for their turn, or for an HSM to return or to leave service.
+    /// Requests for applications' keys that wait for an HSM to return or to leave service.
     var waitingObjects: [WaitingObject] = []
+    /// Those that could be submitted, but whose partition has no room; see `KeyShares`. No queue is empty.
+    var objectQueues: [SlotNumber: ObjectQueue] = [:]
     /// The wrapped keys of imports that are not finished, by request.
     var imports: [ImportID: HeldImport] = [:]
     /// The imports into the software key store that have been proposed and not applied.
@@ -221,6 +223,7 @@ struct KeyCustody: Sendable {
     /// Who waits for an answer, in the order in which they are told when this node leads no more.
     var tickets: [Ticket] {
         waiting.map(\.asking.ticket) + waitingObjects.map(\.asking.ticket)
+            + objectQueues.sorted { $0.key < $1.key }.flatMap(\.value.tickets)
             + waiters.sorted { $0.key < $1.key }.flatMap(\.value)
             + fillings.sorted { $0.key < $1.key }.flatMap(\.value.waiters)
     }

@@ -32,7 +32,7 @@ extension KeyCustody {
         return KeyShares(
             limit: settings.keysPerEndpoint * catalog.endpointsInService.count,
             begun: pending.map(\.partition) + unappliedObjects.values.map(\.partition),
-            waiting: Set(waitingObjects.lazy.map(\.asking.partition)))
+            waiting: Set(waitingObjects.lazy.map(\.asking.partition)).union(objectQueues.keys))
     }
 
     /// The pending keys in the order in which they are copied: the oldest of each partition, then the second of each.

@@ -72,4 +72,25 @@ import Testing
         try finish(Array(1...Self.limit), &leader)
         #expect(begun(leader) == Array(1...Self.limit))
     }
+
+    @Test func aRepetitionKeepsThePlaceOfItsRequest() throws {
+        var leader: ModelLeader = try flooded()
+        let repetition: Ticket = try leader.ask(Self.generation(19), 119, in: Self.flooding)
+        try finish([1, 2], &leader)
+        #expect(begun(leader) == Array(1...Self.limit + 2))
+        try finish([19], &leader)
+        #expect(leader.replies[repetition] != nil && leader.replies.count == 4)
+    }
+
+    @Test func aFullQueueRejectsOnlyNewRequests() throws {
+        var leader: ModelLeader = try flooded()
+        let last: UInt64 = Self.limit + 1_024
+        for number in Self.flood.upperBound + 1...last {
+            _ = try leader.ask(Self.generation(number), number, in: Self.flooding)
+        }
+        _ = try leader.ask(Self.generation(30), last + 1, in: Self.flooding)
+        #expect(leader.replies.isEmpty)
+        let new: Ticket = try leader.ask(Self.generation(last + 2), last + 2, in: Self.flooding)
+        #expect(leader.replies == [new: .refused(.overloaded)])
+    }
 }

@@ -97,11 +97,15 @@ extension EndpointBoard {
             || Int64(score.own) * 256 <= 2 * score.occupancy256 && hasNoQueue(route, for: call.type)
     }
 
-    /// On a distant HSM, a call can take that long without waiting for any other.
+    /// On a distant HSM, a call can take that long without waiting for any other. Hundreds of calls may be asking, so
+    /// one that would have to wait for a lock is held back a little longer instead.
     private func hasNoQueue(_ route: Int, for type: CallType) -> Bool {
-        guard let typical = change(route, { $0.typicalTimes.estimate(for: type) }) else { return false }
+        guard case let typical?? = sample(route, { $0.typicalTimes.estimate(for: type) }) else {
+            return false
+        }
         return device(at: route).allSatisfy { other in
-            change(other) { $0.typicalTimes.shortest(for: type) }.map { typical <= $0 + $0 / 2 } ?? true
+            sample(other) { $0.typicalTimes.shortest(for: type).map { typical <= $0 + $0 / 2 } ?? true }
+                == true
         }
     }
 }

@@ -46,6 +46,7 @@ extension NodeLink {
 package struct NodeCall: Sendable {
     let link: NodeLink
     let call: LinkCall
+    let begunAt: Int64 = RingClock.now()
 }
 
 /// All links of an application. Safe to use from any thread.
@@ -68,6 +69,7 @@ package final class NodeLinks: Sendable {
     /// The same if only unhealthy nodes have answered, whose directories may be out of date.
     private static let unhealthySettleNanoseconds: Int64 = 500_000_000
     static let pollMicroseconds: UInt32 = 200
+    private static let longestPollNanoseconds: Int64 = 5_000_000
 
     /// Does not connect.
     /// - Parameter local: The Unix socket of this machine's node.
@@ -277,12 +279,22 @@ package final class NodeLinks: Sendable {
         if let link = calls.first?.link, calls.allSatisfy({ $0.link === link }) {
             return link.wait(for: calls.map { $0.call }, until: end)
         }
-        // Only logins and hedged calls use several links at once, so polling is good enough.
         while true {
             if let position = calls.firstIndex(where: { poll($0) }) { return position }
             guard RingClock.now() < end else { return nil }
-            usleep(Self.pollMicroseconds)
+            pause(beforePolling: calls, until: end)
         }
+    }
+
+    /// A thread can block on only one link, so it has to poll for the other replies of a compared or hedged call. This
+    /// waits for the last of the calls, but for at most an eighth of its age. A comparison needs that reply anyway, and
+    /// a hedge is the likelier one to arrive.
+    package func pause(beforePolling calls: [NodeCall], until end: Int64) {
+        guard let last = calls.last else { return _ = usleep(Self.pollMicroseconds) }
+        let now: Int64 = RingClock.now()
+        let pause: Int64 = min(
+            max((now - last.begunAt) / 8, Int64(Self.pollMicroseconds) * 1_000), Self.longestPollNanoseconds)
+        _ = last.link.wait(for: [last.call], until: min(end, now + pause))
     }
 
     /// Reads what has arrived; true if the call is over.

@@ -2,6 +2,7 @@
 
 import os
 import random
+import resource
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +16,7 @@ from e2e.routing.costs import assert_within
 from e2e.support.commands import wait_for
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import AES, P256, outcome, software_encrypt
-from e2e.vendors.cms import BLOCK, connect
+from e2e.vendors.cms import BLOCK, Application, connect
 
 HSMS = ("hsm-a", "hsm-b")
 LABEL = "CMS MK 4099"
@@ -166,6 +167,21 @@ def test_a_token_host_searches_once_for_each_key(cluster):
         calls = counted(cluster, lambda: list(pool.map(work, sessions)))
     # A search by each worker would make up to eight times as many. Routine scans and races add a few.
     assert calls["C_FindObjectsInit"] <= 3 * len(HSMS) * len(keys)
+
+
+@pytest.mark.cluster(nodes=3, topology="attached", vendors=dict.fromkeys((*HSMS, "hsm-c"), ""))
+def test_a_caller_sleeps_while_hsms_on_two_nodes_compute(cluster):
+    def measure():
+        before = resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw
+        assert cms.encrypt(master) == software_encrypt(VALUE, BLOCK)
+        return {"switches": resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw - before}
+
+    cms = cluster.enter_context(cluster.application(kind=Application))
+    master = master_key(cms)
+    for name in cluster.settings.vendors:
+        cluster.order(name, "latency 200")
+    # Polling every 200 µs would take about 700.
+    assert_within({"switches": 150}, measure)
 
 
 def test_no_corrupt_signature_is_returned(cluster):

@@ -182,13 +182,12 @@ final class ClusterNetwork: HostTransport, DirectorySource {
         if calls.count == pending.count {
             return links.wait(for: calls, until: end).map { ($0, answer(calls[$0])) }
         }
-        // Both kinds at once are rare (a token host went or came just now), so a coarse sleep does.
         while true {
             for (position, one) in pending.enumerated() {
                 if let answer = poll(one) { return (position, answer) }
             }
             guard RingClock.now() < end else { return nil }
-            usleep(Self.napMicroseconds)
+            links.pause(beforePolling: calls, until: end)
         }
     }
 

@@ -14,9 +14,16 @@ extension TokenOperator {
 
     /// What wraps and unwraps in this way; nil when the token has nothing.
     func mechanism(for wrap: KeyWrap) throws -> Mechanism? {
-        if let known = cache.wrapTrials.withLock({ $0[wrap] }), known.due.map({ .now < $0 }) ?? true {
-            return known.mechanism
-        }
+        try cache.trialTurn.result {
+            cache.wrapTrials.withLock { $0[wrap] }.flatMap { known in
+                known.due.map { .now < $0 } ?? true ? known : nil
+            }
+        } trial: {
+            try runTrial(of: wrap)
+        }.mechanism
+    }
+
+    private func runTrial(of wrap: KeyWrap) throws -> TokenCache.WrapTrial {
         let listed = try token.mechanisms()
         let found = try wrap.numbers.first { number in
             guard listed.contains(number) else { return false }
@@ -25,11 +32,10 @@ extension TokenOperator {
         }
         let mechanism = found.map(wrap.mechanism)
         let hasFailed = found == nil && wrap.numbers.contains(where: listed.contains)
-        cache.wrapTrials.withLock {
-            $0[wrap] = TokenCache.WrapTrial(
-                mechanism: mechanism, due: hasFailed ? .now + Self.wrapTrialPause : nil)
-        }
-        return mechanism
+        let trial: TokenCache.WrapTrial = TokenCache.WrapTrial(
+            mechanism: mechanism, due: hasFailed ? .now + Self.wrapTrialPause : nil)
+        cache.wrapTrials.withLock { $0[wrap] = trial }
+        return trial
     }
 
     /// The trial in `mechanism(for:)` also wraps, and a token that fails at that may still receive keys.

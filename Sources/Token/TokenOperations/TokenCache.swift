@@ -20,6 +20,8 @@ package final class TokenCache: Sendable {
 
     /// What wraps a key in each way, as far as it was asked for. Cleared by a qualification.
     let wrapTrials: Mutex<[KeyWrap: WrapTrial]> = Mutex([:])
+    /// For the trials behind `wrapTrials` and `wrapsWithSHA256`.
+    let trialTurn: TrialTurn = TrialTurn()
     /// The latest key for wrapping session keys. It ends when any session that has used it ends.
     let intermediateKey: Mutex<IntermediateKey?> = Mutex(nil)
     package let sharedWrappingKeys: SharedWrappingKeys = SharedWrappingKeys()

@@ -115,16 +115,18 @@ extension TokenOperator {
 
     private func wrapsWithSHA256() throws -> Bool {
         cache.expireTrials()
-        let works =
-            try cache.wrapsWithSHA256.withLock { $0 }
-            ?? succeeds {
+        return try cache.trialTurn.result {
+            cache.wrapsWithSHA256.withLock { $0 }
+        } trial: {
+            let works: Bool = try succeeds {
                 let transport = try trialTransportKey()
                 defer { release(transport) }
                 try unwrapTemporaryKey(with: transport, .sha256)
                 return try crosses(to: transport, using: .rsaOAEP(hash: .sha256)) > 0
             }
-        cache.wrapsWithSHA256.withLock { $0 = works }
-        return works
+            cache.wrapsWithSHA256.withLock { $0 = works }
+            return works
+        }
     }
 
     /// Wraps a key for the token itself and unwraps it. Returns the wrapped length.

@@ -17,10 +17,10 @@ struct EncodedEntries: Sendable {
             return (index, start..<start + (exists ? entries[index].length : 0), exists)
         }
 
-        /// Returns the change in the number of entries; nil if nothing has changed.
-        mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int? {
+        /// Returns the change in the number of entries.
+        mutating func set(_ new: [UInt8]?, at number: UInt64) -> Int {
             let (index, range, exists): (Int, Range<Int>, Bool) = place(of: number)
-            guard (exists ? Array(bytes[range]) : nil) != new else { return nil }
+            guard (exists ? Array(bytes[range]) : nil) != new else { return 0 }
             bytes.replaceSubrange(range, with: new ?? [])
             checksums = FNV1a.Cache()
             if exists { entries.remove(at: index) }
@@ -33,14 +33,11 @@ struct EncodedEntries: Sendable {
     private var blocks: [UInt64: Block] = [:]
     private(set) var count = 0
 
-    /// Adds, replaces or removes an entry. Returns whether that changed anything.
-    @discardableResult
-    mutating func set(_ bytes: [UInt8]?, at number: UInt64) -> Bool {
+    /// Adds, replaces or removes an entry.
+    mutating func set(_ bytes: [UInt8]?, at number: UInt64) {
         let place = number / Self.numbersInBlock
-        let change = blocks[place, default: Block()].set(bytes, at: number)
+        count += blocks[place, default: Block()].set(bytes, at: number)
         if blocks[place]?.entries.isEmpty == true { blocks[place] = nil }
-        count += change ?? 0
-        return change != nil
     }
 
     var byteCount: Int { blocks.values.reduce(0) { $0 + $1.bytes.count } }

@@ -37,12 +37,11 @@ package struct JournalReader<Value: Versioned>: Sendable {
     }
 
     @discardableResult package mutating func update(from path: String) -> JournalOutcome {
-        var status: stat = stat()
-        guard stat(path, &status) == 0 else { return .unreadable(errno) }
-        guard Self.fingerprint(status) != fingerprint else { return .unchanged }
+        guard Self.fingerprint(of: path) != fingerprint else { return .unchanged }
         let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { return .unreadable(errno) }
         defer { close(descriptor) }
+        var status: stat = stat()
         guard fstat(descriptor, &status) == 0 else { return .unreadable(errno) }
         let size: Int = Int(status.st_size)
         guard size <= Self.byteLimit else { return .unreadable(EFBIG) }
@@ -61,12 +60,10 @@ package struct JournalReader<Value: Versioned>: Sendable {
         return .changed
     }
 
-    /// Reads a node's directory. An older node publishes no journal.
-    @discardableResult package mutating func update(runDirectory: String) -> JournalOutcome
-    where Value == Directory {
-        let outcome: JournalOutcome = update(from: runDirectory + "/" + PulsePage.journalFileName)
-        guard outcome == .unreadable(ENOENT) else { return outcome }
-        return update(from: runDirectory + "/" + PulsePage.directoryFileName)
+    /// Changes whenever `update` would read the file again. Nil if there is no such file.
+    package static func fingerprint(of path: String) -> [Int]? {
+        var status: stat = stat()
+        return stat(path, &status) == 0 ? fingerprint(status) : nil
     }
 
     private mutating func take(whole bytes: UnsafeRawBufferPointer) -> Bool {
@@ -118,5 +115,18 @@ package struct JournalReader<Value: Versioned>: Sendable {
             }
         }
         return hasFailed ? nil : bytes
+    }
+}
+
+extension JournalReader<Directory> {
+    /// The file with a node's directory. An older node publishes no journal.
+    package static func path(runDirectory: String) -> String {
+        let journal: String = runDirectory + "/" + PulsePage.journalFileName
+        let isMissing: Bool = access(journal, F_OK) != 0 && errno == ENOENT
+        return isMissing ? runDirectory + "/" + PulsePage.directoryFileName : journal
+    }
+
+    @discardableResult package mutating func update(runDirectory: String) -> JournalOutcome {
+        update(from: Self.path(runDirectory: runDirectory))
     }
 }

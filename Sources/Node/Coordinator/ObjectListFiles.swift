@@ -181,7 +181,10 @@ struct ObjectListFiles {
                 continue
             }
             whole.slots[index].digest = list.epoch
-            whole.keys = KeyTable(whole.keys.filter { $0.partition != slot.number })
+            // The shared directory has objects of no other partition.
+            if slot.number == Partition.defaultSlot {
+                whole.keys = KeyTable(whole.keys.filter { $0.partition != slot.number })
+            }
             let positions: [Int?] = list.positions(in: shared.endpoints)
             for var key in list.keys.map({ $0.moving(to: positions) }) {
                 key.partition = slot.number

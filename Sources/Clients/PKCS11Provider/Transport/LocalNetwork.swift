@@ -92,17 +92,11 @@ final class LocalNetwork: HostTransport, DirectorySource {
 
     /// Another file, length or time of writing is another epoch.
     func checkDirectory() {
-        var status = stat()
-        guard
-            stat(runDirectory + "/" + PulsePage.journalFileName, &status) == 0
-                || stat(runDirectory + "/" + PulsePage.directoryFileName, &status) == 0
-        else { return }
-        let seconds = UInt64(bitPattern: Int64(status.st_mtim.tv_sec))
-        let nanoseconds = UInt64(bitPattern: Int64(status.st_mtim.tv_nsec))
-        polledEpoch.store(
-            UInt64(status.st_ino) &* 31 &+ UInt64(status.st_size) << 32 &+ nanoseconds &+ seconds
-                &* 1_000_000_007, ordering: .relaxed)
+        guard let fingerprint = JournalReader<Directory>.fingerprint(of: directoryPath) else { return }
+        polledEpoch.store(UInt64(truncatingIfNeeded: fingerprint.hashValue), ordering: .relaxed)
     }
+
+    private var directoryPath: String { JournalReader<Directory>.path(runDirectory: runDirectory) }
 
     func directory() -> Directory? {
         let (outcome, read) = journal.withLock { ($0.update(runDirectory: runDirectory), $0.value) }
@@ -120,7 +114,7 @@ final class LocalNetwork: HostTransport, DirectorySource {
     /// Says once why there is no token, until there is one.
     private func missed(_ reason: String) -> Directory? {
         if !isMissed.exchange(true, ordering: .relaxed), !isQuiet {
-            Notice.failure("\(runDirectory)/\(PulsePage.directoryFileName) \(reason).")
+            Notice.failure("\(directoryPath) \(reason).")
         }
         return nil
     }

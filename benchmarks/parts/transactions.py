@@ -18,13 +18,15 @@ LATENCY_MILLISECONDS = 20
 CAPACITY = 200
 PROCESSES = 12
 WARM_UP_SECONDS = 4
+SETTLING_SECONDS = 5
 METHOD = f"""The HSMs are modelled: SoftHSM behind the fault module. An application uses one such HSM directly, and
 three of them through three nodes over TLS, with default settings. A request is a call that reaches any HSM. A network
 HSM's client answers some calls by itself, such as C_SignInit, and these are free. Card transactions log in, find the
 master key and log out. Results of a master key are computed on two HSMs and compared. Latency is the median for one
 caller when each request takes {LATENCY_MILLISECONDS} ms. Throughput is that of {PROCESSES} processes when each HSM
-serves {CAPACITY} requests a second, relative to the most that one such HSM could complete alone. The cluster's requests
-and throughput are in the table of goals."""
+serves {CAPACITY} requests a second, relative to the most that one such HSM could complete alone. The count begins
+{SETTLING_SECONDS} s after the HSMs have become that slow, because more calls are hedged at first. The cluster's
+requests and throughput are in the table of goals."""
 steps, cryptoki = e2e("routing.test_requests"), e2e("support.cryptoki")
 
 
@@ -149,7 +151,7 @@ def completed(library: Any, pin: bytes, name: str, first: float, last: float) ->
 def throughput(devices: Devices, name: str, seconds: int) -> float:
     # Each token host opens its sessions and tests its wrapping keys before the capacity is limited.
     devices.model(1)
-    first = time.monotonic() + WARM_UP_SECONDS + 1
+    first = time.monotonic() + WARM_UP_SECONDS + SETTLING_SECONDS
     arguments = devices.cluster.provider, devices.cluster.pin(), name, first, first + seconds
     with ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("fork")) as pool:
         tasks = [pool.submit(completed, *arguments) for _ in range(PROCESSES)]

@@ -13,7 +13,7 @@ METHOD = """Two front ends work without pause over TLS, on three nodes and three
 key, archives a session key, or uses keys in three partitions, and takes several PKCS#11 calls. The table gives the
 longest task in milliseconds, during each fault and the recovery from it. No task may fail. Each fault is injected once,
 at a randomly chosen node or link, which may not be the one in use. The row 'none' shows the longest task without any
-fault, which is the noise of the machine."""
+fault, which includes the start of the front ends."""
 
 
 def longest(options: Options, control_plane: str, faults: list[str]) -> dict[str, float]:

@@ -86,14 +86,13 @@ struct PathPart {
         return BenchReport.Section(
             name: "path", title: "The path alone",
             method: """
-                ECDSA P-256 signatures on a modelled HSM that responds at once, through three nodes with \
-                default settings and through p11-kit's server (two round trips on a Unix socket, no TLS). \
-                The model also responds at once to the C_GetAttributeValue with which the token host \
-                verifies the key's handle after each signature, and to the C_Verify of every hundredth \
-                signature. A real HSM takes time for both, and p11-kit makes neither call. The echo returns \
-                128 bytes over TLS between two blocking threads, which is the floor for a remote call \
-                without polling. CPU time is that of the whole machine, including the client. Median and \
-                range of \(context.rounds) interleaved rounds of \(figure(seconds)) s, after a warm-up.
+                HMACs on a modelled HSM that responds at once, through three nodes with default settings and \
+                through p11-kit's server (two round trips on a Unix socket, no TLS). The model also responds \
+                at once to the C_GetAttributeValue with which the token host verifies the key's handle after \
+                each call. A real HSM takes time for that read, and p11-kit does not make it. The echo \
+                returns 128 bytes over TLS between two blocking threads, which is the floor for a remote \
+                call without polling. CPU time is that of the whole machine, including the client. Median \
+                and range of \(context.rounds) interleaved rounds of \(figure(seconds)) s, after a warm-up.
                 """,
             tables: [
                 table("calls per second") { $0.perSecond },

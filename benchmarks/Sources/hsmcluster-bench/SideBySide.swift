@@ -37,9 +37,9 @@ struct SideBySide {
                 the mechanism. 'derive' is C_DeriveKey, reading the value, and C_DestroyObject. In the \
                 ratios, 'network' is a remote client of a three-node cluster on loopback, and 'provider' is \
                 shared memory. A token host verifies the key's handle with one C_GetAttributeValue after \
-                each operation. 'With identity read' makes the same read directly, and is the upper bound \
-                for the cluster. With 8 threads, the cluster can exceed it where SoftHSM's locks limit a \
-                single process.
+                each MAC or derivation, and verifies a signature in software instead. 'With identity read' \
+                makes that read directly, and is the upper bound for MACs and derivations. With 8 threads, \
+                the cluster can exceed it where SoftHSM's locks limit a single process.
                 """)
         let operations = Self.operations
         let remote = try context.remoteProvider(cluster, for: operations)

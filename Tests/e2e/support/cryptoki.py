@@ -16,7 +16,7 @@ OK = "CKR_OK"
 CONSTANTS = {
     name: int(number, 0) << int(shift or 0)
     for name, number, shift in re.findall(
-        r"#define (CK[A-Z]_\w+)\s+\(?(0x[0-9a-fA-F]+|\d+)U?L?(?: << (\d+))?\)?", HEADER.read_text()
+        r"#define\s+(CK[A-Z]_\w+)\s+\(?(0x[0-9a-fA-F]+|\d+)U?L?(?: << (\d+))?\)?", HEADER.read_text()
     )
 }
 # The pattern above misses the first two, and the third is a vendor's.

@@ -180,7 +180,7 @@ def test_a_caller_sleeps_while_hsms_on_two_nodes_compute(cluster):
     master = master_key(cms)
     for name in cluster.settings.vendors:
         cluster.order(name, "latency 200")
-    # Polling every 200 µs would take about 700.
+    # Polling every 200 µs takes about 500.
     assert_within({"switches": 150}, measure)
 
 

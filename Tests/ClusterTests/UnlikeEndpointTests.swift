@@ -66,7 +66,7 @@ extension ClusterScenarios {
             var derived: [String: Set<String>] = [:]
             for name in cluster.endpoints {
                 let others = cluster.endpoints.filter { $0 != name }
-                for other in others { _ = try await cluster.hsmcluster("endpoints", "drain", other) }
+                for other in others { _ = try await cluster.hsmcluster("endpoints", "drain", other, "--yes") }
                 try await cluster.endpointsInService([name])
                 for key in keys {
                     let card = try await eventually("a key from \(key.label) on \(name)") {

@@ -49,6 +49,43 @@ extension ApplicationKey {
         }
         return uses.map(proved)
     }
+
+    /// The same key with each computation that its uses and its CKA_ALLOWED_MECHANISMS permit as they are.
+    package var permittedProofs: [ApplicationKey] {
+        let allowed: [UInt8] = template.value(CKA.ALLOWED_MECHANISMS) ?? []
+        func isAllowed(_ mechanism: UInt64) -> Bool {
+            let bytes: [UInt8] = ObjectAttribute(0, number: mechanism).value
+            return allowed.isEmpty
+                || stride(from: 0, to: allowed.count, by: 8).contains { allowed[$0...].starts(with: bytes) }
+        }
+        var choices: [ApplicationKey] = []
+        func add(_ use: UInt64, _ function: UInt64, _ mechanisms: [UInt64]) {
+            for mechanism in mechanisms where template.flag(use) && isAllowed(mechanism) {
+                var key: ApplicationKey = self
+                (key.chosenProof, key.proofMechanism) = (nil, MechanismUse(mechanism, function))
+                choices.append(key)
+            }
+        }
+        switch kind {
+        case .aes:
+            add(CKA.ENCRYPT, CKF.ENCRYPT, [CKM.AES_ECB, CKM.AES_CBC, CKM.AES_CBC_PAD, CKM.AES_CTR])
+            add(CKA.DECRYPT, CKF.DECRYPT, [CKM.AES_ECB, CKM.AES_CBC, CKM.AES_CTR])
+            add(CKA.SIGN, CKF.SIGN, [CKM.AES_CMAC, CKM.AES_MAC])
+            add(CKA.DERIVE, CKF.DERIVE, [CKM.AES_ECB_ENCRYPT_DATA])
+            add(CKA.WRAP, CKF.WRAP, [CKM.AES_KEY_WRAP, CKM.AES_KEY_WRAP_KWP, CKM.AES_KEY_WRAP_PAD])
+            // Last, because HSMs in FIPS mode choose the initialization vector themselves.
+            add(CKA.ENCRYPT, CKF.ENCRYPT, [CKM.AES_GCM])
+        case .tripleDES, .twoKeyTripleDES:
+            add(CKA.DECRYPT, CKF.DECRYPT, [CKM.DES3_ECB, CKM.DES3_CBC])
+            add(CKA.ENCRYPT, CKF.ENCRYPT, [CKM.DES3_ECB, CKM.DES3_CBC, CKM.DES3_CBC_PAD])
+            add(CKA.SIGN, CKF.SIGN, [CKM.DES3_CMAC, CKM.DES3_MAC])
+            add(CKA.DERIVE, CKF.DERIVE, [CKM.DES3_ECB_ENCRYPT_DATA])
+        case .genericSecret:
+            add(CKA.SIGN, CKF.SIGN, [CKM.SHA256_HMAC, CKM.SHA384_HMAC, CKM.SHA512_HMAC, CKM.SHA_1_HMAC])
+        case .rsa, .ec, .edwards, .mlDSA, nil: break
+        }
+        return choices
+    }
 }
 
 extension MechanismUse {

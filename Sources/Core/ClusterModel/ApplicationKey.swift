@@ -71,6 +71,10 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     package var removedUses: [UInt64]?
     /// The use with which its replicas are verified, if that is not the first of its type that it has.
     package var chosenProof: UInt64?
+    /// The computation that verifies the replicas of an adopted key whose CKA_ALLOWED_MECHANISMS forbids the usual one.
+    package var proofMechanism: MechanismUse?
+    /// True for an adopted key that is not extractable and whose HSM does not report its length.
+    package var lacksLength: Bool?
     /// Set by the token host in a request for a copy. The catalog stores the link in `KeyLifecycle` instead.
     package var origin: KeyOrigin?
 
@@ -118,7 +122,7 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     private func sizeProblem(_ kind: Kind) -> ObjectProblem? {
         switch kind.descriptor.form {
         case .secret(let secret):
-            guard let length = secretBytes else { return .incomplete }
+            guard let length = secretBytes else { return lacksLength == true ? nil : .incomplete }
             switch secret.length {
             case .fixed: return nil
             case .oneOf(let lengths): return lengths.contains(length) ? nil : .value
@@ -139,7 +143,9 @@ package struct ApplicationKey: Hashable, Sendable, Codable {
     }
 
     /// Whether it has a use with which its replicas can be compared.
-    var isVerifiable: Bool { kind?.descriptor.proof.uses.contains(where: template.flag) ?? false }
+    var isVerifiable: Bool {
+        proofMechanism != nil || kind?.descriptor.proof.uses.contains(where: template.flag) == true
+    }
 
     /// The algorithm of the master key that this is by its label (`KeyLabel.names`); nil for keys that are none.
     package var masterAlgorithm: KeyAlgorithm? {

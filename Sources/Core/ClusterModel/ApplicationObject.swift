@@ -81,6 +81,8 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
     package var createdAt: Int64
     /// Nil for objects that predate partitions.
     package var owner: ObjectOwner?
+    /// True if a token has reported its attributes, so that CKA_LOCAL is not an application's claim.
+    package var isAdopted: Bool?
 
     package init(number: UInt64, requestID: RequestID, attributes: [ObjectAttribute], createdAt: Int64) {
         self.number = number
@@ -118,7 +120,8 @@ package struct ApplicationObject: Hashable, Sendable, Codable {
         case nil: return .incomplete
         default: return .secret
         }
-        return attributes.flag(CKA.PRIVATE) ? .secret : nil
+        // The value of a private data object is stored only in encrypted form.
+        return attributes.number(CKA.CLASS) == CKO.DATA && attributes.flag(CKA.PRIVATE) ? .secret : nil
     }
 
     /// Why these attributes cannot be set on an object or key that stands; nil when they can. Names can
@@ -214,6 +217,8 @@ package struct ObjectSpecification: Hashable, Sendable, Codable {
     package var isExtractable: Bool
     /// True if the object must have the attributes of sealed replication.
     package var isSealed: Bool?
+    /// True if it stays modifiable although it is not extractable.
+    package var isRenamable: Bool?
 
     package init(identity: [UInt8], label: String, key: ApplicationKey, isExtractable: Bool) {
         self.identity = identity

@@ -5,19 +5,18 @@
 package enum DecoratedLabel {
     /// The label without a Primus suffix `@?!…`, without quotation marks around it, and without padding.
     package static func plain(_ raw: String) -> String {
-        var utf8 = Array(raw.utf8)
-        let mark = Array("@?!".utf8)
-        if utf8.count >= mark.count {
-            for start in 0...(utf8.count - mark.count) where Array(utf8[start..<(start + mark.count)]) == mark
-            {
-                utf8 = Array(utf8[..<start])
-                break
-            }
-        }
+        var utf8 = Array(withoutSuffix(raw).utf8)
         while let last = utf8.last, last == 0 || last == UInt8(ascii: " ") || last == UInt8(ascii: "\"") {
             utf8.removeLast()
         }
         if utf8.first == UInt8(ascii: "\"") { utf8.removeFirst() }
         return String(decoding: utf8, as: UTF8.self)
+    }
+
+    /// The label as the application has set it: without a Primus suffix, but with any padding.
+    package static func withoutSuffix(_ raw: String) -> String {
+        let (utf8, mark): ([UInt8], [UInt8]) = (Array(raw.utf8), Array("@?!".utf8))
+        guard let start = utf8.indices.first(where: { utf8[$0...].starts(with: mark) }) else { return raw }
+        return String(decoding: utf8[..<start], as: UTF8.self)
     }
 }

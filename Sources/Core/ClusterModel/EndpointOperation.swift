@@ -123,6 +123,8 @@ package struct KeySpecification: Hashable, Sendable, Codable {
     package var isExtractable: Bool
     /// True if the object must have the attributes of sealed replication.
     package var isSealed: Bool?
+    /// True if it stays modifiable although it is not extractable.
+    package var isRenamable: Bool?
 
     package init(
         identity: [UInt8], label: String, algorithm: KeyAlgorithm, usage: KeyUsage, isExtractable: Bool

@@ -9,12 +9,13 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case inventory(InventoryQuery)
     /// Create an AES key from the HSM's random generator and wrap it in software, for HSMs that export no key.
     case packageRandomKey(ObjectPackaging)
-    /// List the keys and certificates of other applications.
+    /// List the keys and certificates of other applications. Only nodes before `NativeRequest.version` send it.
     case listForeign
     /// The proof is that of the key in the reply. It has `chosenProof`, or with `mayChooseProof` the first of its
     /// `proofChoices` that the HSM computes.
     case describeForeign(
-        ForeignObject, challenge: [UInt8], chosenProof: UInt64? = nil, mayChooseProof: Bool? = nil)
+        ForeignObject, challenge: [UInt8], chosenProof: UInt64? = nil, mayChooseProof: Bool? = nil,
+        options: DescriptionOptions? = nil)
     /// Copy another application's key to a replica on the same token.
     case adoptObject(ObjectSpecification, from: ForeignKey)
     /// Run the known-answer test with temporary keys. A thorough test is repeated, to find an intermittent fault.
@@ -26,6 +27,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
     case alternativeProofs(ExpectedProof, [AlternativeProof.Function])
     /// Like `EndpointRequest.verify`, but the alternative proofs find damage if the HSM cannot compute the key's proof.
     case checkReplica(ExpectedProof, alternativesFirst: Bool)
+    case native(NativeRequest)
 
     package var mayHaveEffect: Bool {
         switch self {
@@ -33,6 +35,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .tryKey(let request): request.usesTokenObjects
         case .adoptObject, .repairReplica: true
         case .sealing(let request): request == .prepare
+        case .native(let request): request.mayHaveEffect
         case .inventory, .packageRandomKey, .listForeign, .describeForeign, .testVectors, .alternativeProofs,
             .checkReplica:
             false
@@ -51,6 +54,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
         case .alternativeProofs: "alternative proofs"
         case .checkReplica: "verify"
         case .sealing: "sealed replication"
+        case .native(let request): request.name
         }
     }
 
@@ -61,7 +65,7 @@ package enum HSMRequest: Hashable, Sendable, Codable {
             (.describeForeign, .hsm(.publicObject)), (.adoptObject, .made), (.repairReplica, .made),
             (.testVectors, .hsm(.wrongFunctions)), (.sealing, .hsm(.sealing)),
             (.alternativeProofs, .hsm(.alternativeProofs)), (.checkReplica, .proof),
-            (.checkReplica, .objectProof), (.tryKey, .hsm(.triedKey)):
+            (.checkReplica, .objectProof), (.tryKey, .hsm(.triedKey)), (.native, .hsm(.native)):
             true
         default: false
         }
@@ -81,6 +85,7 @@ package enum HSMReply: Hashable, Sendable, Codable {
     case wrongFunctions([String], passed: [String]? = nil, rejecting: [String]? = nil)
     case sealing(SealingReply)
     case alternativeProofs(AlternativeProofReport)
+    case native(NativeReply)
 }
 
 /// A token object of another application.
@@ -165,6 +170,8 @@ package struct InventoryQuery: Hashable, Sendable, Codable {
     /// Labels and CKA_IDs to search for. The result is conclusive for these even if the inventory is incomplete.
     package var labels: [String] = []
     package var identities: [[UInt8]] = []
+    /// Asks for `InventoryUpdate.nativeKeys`, unless their digest is still this one.
+    package var nativeKeysDigest: UInt64?
 
     package init(revision: UInt64?) { self.revision = revision }
 }
@@ -176,6 +183,9 @@ package struct InventoryUpdate: Hashable, Sendable, Codable {
     package var added: [KeyObject]
     /// The number of token objects whose attributes have not been read yet.
     package var unread: Int
+    /// The secret and private keys of other applications, with their digest.
+    package var nativeKeys: [ForeignObject]?
+    package var nativeKeysDigest: UInt64?
 
     package init(revision: UInt64, removed: [KeyObject]?, added: [KeyObject], unread: Int) {
         self.revision = revision

@@ -75,6 +75,7 @@ package enum CKA: PKCS11Names {
     @inlinable package static var EXPONENT_1: UInt64 { 0x126 }
     @inlinable package static var EXPONENT_2: UInt64 { 0x127 }
     @inlinable package static var COEFFICIENT: UInt64 { 0x128 }
+    @inlinable package static var PUBLIC_KEY_INFO: UInt64 { 0x129 }
     @inlinable package static var PRIME: UInt64 { 0x130 }
     @inlinable package static var SUBPRIME: UInt64 { 0x131 }
     @inlinable package static var BASE: UInt64 { 0x132 }
@@ -125,7 +126,7 @@ package enum CKA: PKCS11Names {
         MODULUS: "MODULUS", MODULUS_BITS: "MODULUS_BITS", PUBLIC_EXPONENT: "PUBLIC_EXPONENT",
         PRIVATE_EXPONENT: "PRIVATE_EXPONENT", PRIME_1: "PRIME_1", PRIME_2: "PRIME_2",
         EXPONENT_1: "EXPONENT_1", EXPONENT_2: "EXPONENT_2", COEFFICIENT: "COEFFICIENT",
-        0x129: "PUBLIC_KEY_INFO", PRIME: "PRIME", SUBPRIME: "SUBPRIME", BASE: "BASE",
+        PUBLIC_KEY_INFO: "PUBLIC_KEY_INFO", PRIME: "PRIME", SUBPRIME: "SUBPRIME", BASE: "BASE",
         PRIME_BITS: "PRIME_BITS", SUB_PRIME_BITS: "SUB_PRIME_BITS", VALUE_BITS: "VALUE_BITS",
         VALUE_LEN: "VALUE_LEN", EXTRACTABLE: "EXTRACTABLE", LOCAL: "LOCAL",
         NEVER_EXTRACTABLE: "NEVER_EXTRACTABLE", ALWAYS_SENSITIVE: "ALWAYS_SENSITIVE",

@@ -46,7 +46,7 @@ extension HSMRequest {
         switch self {
         case .packageRandomKey(let packaging): packaging.destinations
         case .qualify, .inventory, .listForeign, .describeForeign, .adoptObject, .testVectors, .repairReplica,
-            .sealing, .alternativeProofs, .checkReplica, .tryKey:
+            .sealing, .alternativeProofs, .checkReplica, .tryKey, .native:
             []
         }
     }

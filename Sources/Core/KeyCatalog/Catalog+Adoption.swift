@@ -48,7 +48,8 @@ extension Catalog {
         let number = try claim(label, on: source.endpoint)
         storeCounters(&changes)
         var key = ManagedKey(
-            intent, number: number, keyStore: keyStore.name, minimumReplicas: keyStore.minimumReplicas,
+            intent, number: number, keyStore: keyStore.name,
+            minimumReplicas: source.minimumReplicas ?? keyStore.minimumReplicas,
             repairSources: keyStore.repairSources)
         key.adopted = source
         key.template = intent.template

@@ -261,7 +261,7 @@ extension Catalog {
         // Changes which endpoints a key belongs on.
         if before == nil || before?.takesPart != record.takesPart
             || before?.profile != record.profile || before?.transportKey != record.transportKey
-            || before?.sealing?.problem != record.sealing?.problem
+            || before?.sealing?.problem != record.sealing?.problem || before?.handOver != record.handOver
         {
             findUnfinished()
         }

@@ -51,7 +51,7 @@ extension Catalog {
         let (actor, accounts) = (note.origin?.actor ?? "cluster", access.accounts)
         // A removal can commit after the leader has classified this command as exempt.
         if case .enableEndpoint(let name) = command, note.approval == nil,
-            endpoints[name]?.withdrawal == .removed
+            endpoints[name]?.withdrawal == .removed || endpoints[name]?.handOver != nil
         {
             let refusal = CatalogRefusal.endpointWithdrawn(name)
             record(actor, note.at, note.action, note.subject, "refused: \(refusal.code)", &changes)

@@ -37,7 +37,7 @@ extension Catalog {
                 MissingKey(label: key.label, endpoint: $0)
             }
             let verified = key.verifiedEndpoints.count
-            if verified + missing.count < store.minimumReplicas {
+            if verified + missing.count < key.adopted?.minimumReplicas ?? store.minimumReplicas {
                 let others = presentEndpoints.filter { lacks(key, on: $0) && !serving.contains($0) }
                 missing += others.map {
                     MissingKey(label: key.label, endpoint: $0, reason: "the endpoint is not in service")

@@ -21,6 +21,10 @@ package struct ObjectOrder: Hashable, Sendable, Codable {
     package var owner: ObjectOwner?
     /// The command version that the key needs, if older nodes reject it.
     package var version: UInt64?
+    /// For an adoption: the objects below this number have been compared with the original.
+    package var comparedBelow: UInt64?
+    /// The `TokenAdoption` whose approval covers this object.
+    package var adoption: RequestID?
 
     package init(
         requestID: RequestID, operation: OperationID, minimumReplicas: Int, repairSources: Int,
@@ -148,7 +152,7 @@ extension Catalog {
             && objectIndex.numbers[requestID] == nil && keyRequests[requestID] == nil
     }
 
-    private mutating func createObject(
+    mutating func createObject(
         _ attributes: [ObjectAttribute], _ order: ObjectOrder, _ changes: inout [RowChange]
     ) throws(CatalogRefusal) -> CatalogOutcome {
         if let existing = objectIndex.numbers[order.requestID].flatMap({ objects[$0] }) {
@@ -156,6 +160,9 @@ extension Catalog {
         }
         guard isUnused(order.requestID) else { throw .requestConflict(order.requestID) }
         if let problem = ApplicationObject.problem(attributes) { throw .objectRefused(problem) }
+        if attributes.flag(CKA.PRIVATE), order.version != NativeRequest.version {
+            throw .objectRefused(.secret)
+        }
         guard order.version != nil || ObjectRequest.create(attributes).createdKind?.commandVersion == nil
         else {
             throw .objectRefused(.value)

@@ -50,7 +50,7 @@ extension Catalog {
 
     /// Whether a replica on this endpoint may be extractable. In a shared store it is only if another HSM needs a copy.
     package func canBeSource(_ key: ManagedKey, on name: EndpointName) -> Bool {
-        guard !key.isSingleReplica else { return false }
+        guard !key.isUnexportable else { return false }
         guard profile(of: name).allows(.export, key.variant) else { return false }
         guard let store = endpoints[name]?.sharedStore else { return true }
         return presentEndpoints.contains { endpoints[$0]?.sharedStore != store && imports(key.shape, $0) }
@@ -156,7 +156,7 @@ extension Catalog {
             guard key.state == .usable, key.master?.algorithm == algorithm,
                 key.has(checkValue: checkValue), key.sealed == nil, key.sources.isEmpty
             else { return false }
-            return presentEndpoints.contains { lacks(key, on: $0) }
+            return presentEndpoints.contains { awaitsValue(of: key, on: $0) }
         }
     }
 

@@ -13,6 +13,7 @@ extension Catalog {
 
     /// Whether a copy of the key can come to the endpoint.
     package func canHold(_ key: ManagedKey, on name: EndpointName) -> Bool {
+        if key.adopted?.holders != nil { return true }
         if key.isSingleReplica { return key.generated?.endpoint == name }
         if key.sealing != nil, endpoints[name]?.sealing?.problem != nil { return false }
         guard let profile = endpoints[name]?.profile else {
@@ -24,8 +25,11 @@ extension Catalog {
 
     /// Whether a verified replica is missing that the endpoint could have.
     package func lacks(_ key: ManagedKey, on name: EndpointName) -> Bool {
-        guard key.replicas[name]?.isVerified != true, undeclaredTwin(of: name) == nil else { return false }
+        guard key.replicas[name]?.isVerified != true, takesReplicas(name) else { return false }
         if otherPaths(of: name).contains(where: { key.replicas[$0]?.isVerified == true }) { return true }
+        if let holders = key.adopted?.holders {
+            return key.replicas[name] != nil || key.state == .pending && holders.contains(name)
+        }
         guard canHold(key, on: name) else { return false }
         switch profile(of: name).limitation(of: .import, key.variant) {
         // A lost transport key is damage, and the replicas are due after its repair.

@@ -5,7 +5,8 @@ import ClusterModel
 extension ApplicationKey {
     /// The computation that proves a block cipher key; nil if the token host has a choice.
     package var proofUse: MechanismUse? {
-        guard let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof else { return nil }
+        guard proofMechanism == nil, let proof = kind?.descriptor.proof, case .blockCipher(let cipher) = proof
+        else { return nil }
         // A derivation is replaced with an encryption if necessary.
         let hasChoice: Bool =
             provingAttribute == CKA.DERIVE && (template.flag(CKA.ENCRYPT) || masterAlgorithm != nil)

@@ -22,7 +22,7 @@ extension Catalog {
             let isNeverSource =
                 key.sources.isEmpty && endpoints[name]?.profile?.restrictions != nil
                 && !key.verifiedEndpoints.contains { canBeSource(key, on: $0) }
-            if key.sealed != nil || isNeverSource {
+            if key.sealed != nil || isNeverSource || key.adopted?.holders != nil {
                 return key.verifiedEndpoints.count <= key.minimumReplicas
             }
             return key.verifiedEndpoints.count <= key.minimumReplicas
@@ -60,8 +60,14 @@ extension Catalog {
             throw .endpointUnknown(name)
         }
         guard endpoint.withdrawal != nil else { return .done }
+        guard endpoint.handOver == nil || endpoint.wasInService else {
+            throw .rule(
+                .conflict, "\(name) was added for a hand-over, and would get the keys of all partitions.",
+                "Finish the hand-over, or abandon it with 'hsmcluster endpoints remove \(name)'.")
+        }
         if let definition = endpoint.definition { try refuseTaken(definition, for: name) }
         endpoint.withdrawal = nil
+        endpoint.handOver = nil
         endpoint.fault = nil
         endpoint.reason = nil
         store(endpoint, &changes)

@@ -167,7 +167,7 @@ package struct CatalogRowError: Error, Hashable, Sendable {
 
 extension CatalogCommand {
     /// The version of this program's catalog. A new command, field or table needs the next number.
-    package static let newestVersion: UInt64 = 23
+    package static let newestVersion: UInt64 = 24
     /// From this version on, a node can compute the digest of an object list from its changes. It adds no command.
     package static let listDigestVersion: UInt64 = 23
 }

@@ -12,6 +12,14 @@ extension ApplicationKey.Kind {
     }
 }
 
+extension ObjectRequest {
+    /// The command version that all nodes need for a request that creates no key; nil if that of partitions is enough.
+    package var commandVersion: UInt64? {
+        if case .create(let attributes) = self, attributes.flag(CKA.PRIVATE) { return NativeRequest.version }
+        return createdKind?.commandVersion
+    }
+}
+
 extension ApplicationKey {
     /// The command version that all nodes need for this key; nil if that of partitions is enough.
     package var commandVersion: UInt64? {

@@ -278,17 +278,17 @@ extension CatalogCommand {
             }
         case .beginAdoption(let intent, let source, let check):
             .init(
-                "master-key.adopt", version: intent.version, .byKey(intent.requestID),
+                "master-key.adopt", version: source.version ?? intent.version, .byKey(intent.requestID),
                 .computed { _ in
                     .approval(
                         .import,
                         "Adopt \(source.object.label.quoted) on \(source.endpoint) as \(intent.summary), "
-                            + KeyProof.text(ofCheckValue: check)
+                            + KeyProof.text(ofCheckValue: check) + source.consent
                     )
                 }
             ) { _ in
                 "\(source.object.label.quoted) on \(source.endpoint), \(intent.algorithm), "
-                    + KeyProof.text(ofCheckValue: check) + intent.commentText
+                    + KeyProof.text(ofCheckValue: check) + source.consent + intent.commentText
             }
         case .activateKey(let key, _, let check):
             .init("master-key.activated", version: 6, .byState, .automatic, audit: .forMasterKey(key)) {
@@ -386,6 +386,10 @@ extension Catalog {
     func auditLabel(_ operation: OperationID) -> String { keys[operation]?.label ?? "\(operation)" }
 
     fileprivate func dualControl(ofEnabling name: EndpointName) -> DualControl {
+        if endpoints[name]?.handOver != nil {
+            return .approval(
+                .endpointAddition, "Abandon the hand-over of HSM \(name) and copy all keys to it")
+        }
         guard let endpoint = endpoints[name], endpoint.withdrawal == .removed else {
             return .exempt("the token stays the enrolled one")
         }
@@ -408,6 +412,13 @@ extension Catalog {
 extension EndpointDefinition {
     /// An older node would ignore these restrictions.
     fileprivate var version: UInt64? { nodes != nil || site != nil ? 10 : nil }
+}
+
+extension ManagedKey.AdoptedFrom {
+    /// An older node would ignore these terms.
+    package var version: UInt64? { holders != nil || minimumReplicas != nil ? NativeRequest.version : nil }
+
+    fileprivate var consent: String { minimumReplicas == nil ? "" : ", even with a single replica" }
 }
 
 extension ObjectOrder {

@@ -26,6 +26,7 @@ package enum HSMCommand: Hashable, Sendable, Codable {
     case changeProof(OperationID, use: UInt64)
     /// The same on a single HSM, because the records now show that the key needs that and its partition allows it.
     case useSingleReplica(OperationID)
+    case migration(MigrationCommand)
 
     var description: CommandDescription {
         switch self {
@@ -65,11 +66,13 @@ package enum HSMCommand: Hashable, Sendable, Codable {
         case .adoptObject(let key, let order, let source, _):
             .init(
                 "object.adopt", version: order.version ?? 11, .byKey(order.requestID),
-                .rule(.import, "Adopt ")
-            ) { _ in
+                order.adoption == nil ? .rule(.import, "Adopt ") : .exempt("the token's adoption is approved")
+            ) {
                 "\(key.summary), on \(source.endpoint)"
                     + (order.minimumReplicas == 1 ? ", even with a single replica" : "")
+                    + (order.comparedBelow == nil ? "" : $0.placement(key, order))
             }
+        case .migration(let command): command.description
         case .sealing(let command, _): command.description
         case .mechanism(let command): command.description
         case .recordCapabilities(let name, let entries):
@@ -201,11 +204,15 @@ extension Catalog {
             return .key(key)
         case .adoptObject(let application, let order, let source, let keyCheckValue):
             _ = try presentEndpoint(source.endpoint)
+            if key(ofRequest: order.requestID) == nil {
+                try admitAdoption(of: application.template, from: source.endpoint, order)
+            }
             let outcome = try beginObject(application, order, importedCheckValue: keyCheckValue, &changes)
             guard case .key(var key) = outcome, key.state == .pending else { return outcome }
             key.adopted = source
             store(key, &changes)
             return .key(key)
+        case .migration(let command): return try apply(command, &changes)
         }
         return .done
     }

@@ -8,6 +8,8 @@ package struct KeyIndex: Sendable {
     private(set) var masterKeys: Set<OperationID> = []
     /// Application keys that have or had the label of a master key.
     private(set) var masterLabels: Set<OperationID> = []
+    /// The adopted keys that have no source.
+    package private(set) var dependentOnOriginals: Set<OperationID> = []
     /// How many keys applications can see at least one half of.
     private(set) var shown = 0
     /// Those keys by their numbers, except the cluster's own.
@@ -21,6 +23,11 @@ package struct KeyIndex: Sendable {
         if let old { count(old, by: -1) }
         if old?.isReduced(in: new) == true { restrictions += 1 }
         count(new, by: 1)
+        if new.dependsOnOriginals {
+            dependentOnOriginals.insert(new.operation)
+        } else if old?.adopted != nil {
+            dependentOnOriginals.remove(new.operation)
+        }
         masterKeys.remove(new.operation)
         masterLabels.remove(new.operation)
         if let application = new.application {

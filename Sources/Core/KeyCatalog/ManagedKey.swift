@@ -90,6 +90,11 @@ package struct ManagedKey: Hashable, Sendable {
         package var endpoint: EndpointName
         /// The object there.
         package var object: ForeignKey
+        /// Set if no HSM can export the key: the endpoints that had it under this name when it was adopted.
+        package var holders: [EndpointName]?
+        /// Set if an operator has accepted fewer replicas than a master key's store requires.
+        package var minimumReplicas: Int?
+
         package init(endpoint: EndpointName, object: ForeignKey) {
             self.endpoint = endpoint
             self.object = object
@@ -161,6 +166,13 @@ extension ManagedKey {
     package var master: MasterKey? {
         guard case .master(let keyStore, let algorithm, let usage) = kind else { return nil }
         return MasterKey(record: self, keyStore: keyStore, algorithm: algorithm, usage: usage)
+    }
+
+    /// The template that the key was created with, or the equivalent of its uses if it had none.
+    package var requestedAttributes: [ObjectAttribute] {
+        application?.effectiveTemplate ?? template
+            ?? KeyUsage.attributes.filter { master?.usage.contains($0.use) == true }
+            .flatMap { $0.types.map { ObjectAttribute($0, true) } }
     }
 
     /// Whether its results are checked as those of a master key, which includes the master keys of partitions.

@@ -91,6 +91,10 @@ package struct EndpointRecord: Hashable, Sendable, Codable {
     package var isSealingCheckDue: Bool?
     /// Nil until a trial has measured them.
     package var templateDefaults: RecordedDefaults?
+    /// The latest adoption of the whole token.
+    package var adoption: TokenAdoption?
+    /// Set from the start of a hand-over until the endpoint is removed or enabled.
+    package var handOver: HandOver?
 
     /// How an operator took an endpoint out.
     package enum Withdrawal: String, Hashable, Sendable, Codable {

@@ -34,6 +34,7 @@ package struct Condition: Hashable, Sendable, Codable {
         case replicaDamaged = "replica-damaged"
         case verificationOverdue = "verification-overdue"
         case keysAtRisk = "keys-at-risk"
+        case keysNotRedundant = "keys-not-redundant"
         case labelConflict = "label-conflict"
         case masterKeyInactive = "master-key-inactive"
         case rotationDue = "rotation-due"

@@ -36,6 +36,7 @@ extension AdoptMasterKey: DocumentedType {
             "checkValue",
             "From the key owner's records, or the discovered fingerprint if the HSM cannot tell it.",
             .pattern("^[0-9A-Fa-f?][0-9A-Fa-f]{5}$"), .sample("000000")),
+        .member("allowSingleReplica", "Accept a key that cannot be replicated."),
         .member("id", "CKA_ID.", .hexadecimal(bytes: 0, 512)),
         .member("comment", .comment),
     ]

@@ -147,9 +147,11 @@ package struct AdoptMasterKey: MasterKeyBody {
         @JSONMember<KeyAlgorithm?> package var algorithm: KeyAlgorithm?
         /// The check value, as whoever made the key has it on paper.
         @JSONMember<Uppercase> package var checkValue: String
+        /// Accept a key that cannot be replicated.
+        package var allowSingleReplica: Bool?
 
         package enum CodingKeys: String, CodingKey, CaseIterable {
-            case endpoint, label, id, algorithm, checkValue
+            case endpoint, label, id, algorithm, checkValue, allowSingleReplica
         }
 
         /// Throws `invalid-request` when a value is out of bounds.

@@ -25,16 +25,27 @@ package struct ShareEndpoint: CheckedBody {
     }
 }
 
-/// A key or certificate of another application on an HSM.
+/// The objects of an application that have one class, label and CKA_ID. There is usually one.
 package struct TokenObject: Hashable, Sendable, Codable {
-    /// In the order of the CKO_ numbers, from 1.
+    /// In the order of the CKO_ numbers.
     package enum Kind: String, Hashable, Sendable, Codable, CaseIterable {
-        case certificate
+        case data, certificate
         case publicKey = "public-key"
         case privateKey = "private-key"
         case secretKey = "secret-key"
+        /// Any other class, such as a vendor's.
+        case other
 
-        package var objectClass: UInt64 { UInt64(Self.allCases.prefix { $0 != self }.count + 1) }
+        package var objectClass: UInt64 { UInt64(Self.allCases.prefix { $0 != self }.count) }
+
+        package init(objectClass: UInt64) {
+            self = Self.allCases.first { $0.objectClass == objectClass } ?? .other
+        }
+    }
+
+    /// What an adoption or a hand-over does with the object, or would do.
+    package enum Action: String, Hashable, Sendable, Codable, CaseIterable {
+        case create, update, none
     }
 
     package var type: Kind
@@ -49,12 +60,37 @@ package struct TokenObject: Hashable, Sendable, Codable {
     package var compared: Bool?
     /// The endpoints with a verified replica, after a key was adopted.
     package var replicas: [EndpointName]?
+    package var action: Action?
+    package var differences: [ObjectDifference]?
+    /// The check value of a master key, or why an object is left out or stays on one HSM.
+    package var detail: String?
 
     package init(type: Kind, label: String, id: String, adopted: Bool) {
         self.type = type
         self.label = label
         self.id = id
         self.adopted = adopted
+    }
+
+    package init(_ object: ForeignObject) {
+        self.init(
+            type: Kind(objectClass: object.objectClass), label: object.name.label,
+            id: Hex.encode(object.name.identity), adopted: false)
+    }
+
+    package var name: ForeignObject {
+        ForeignObject(
+            objectClass: type.objectClass, name: ForeignKey(label: label, identity: Hex.decode(id) ?? []))
+    }
+
+    package func validate() throws(ManagementError) {
+        guard max(label.utf8.count, id.utf8.count / 2) <= EndpointLimits.attributeBytes,
+            id.isEmpty || Hex.decode(id) != nil
+        else {
+            throw .invalid(
+                "the label or the ID is not valid",
+                "Send them as the list of the endpoint's objects shows them.")
+        }
     }
 }
 
@@ -68,8 +104,14 @@ package struct AdoptObject: CheckedBody {
     /// Accept that a different object outside the default partition has this label and CKA_ID.
     package var allowSameName: Bool?
 
+    /// Nil for the default partition, in which case master keys are rejected.
+    package var partition: String?
+    package var dryRun: Bool?
+    /// The request ID of the `BeginAdoption` that covers this object.
+    package var adoption: RequestID?
+
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case type, label, id, allowSingleReplica, allowSameName
+        case type, label, id, allowSingleReplica, allowSameName, partition, dryRun, adoption
     }
 
     package init(_ object: TokenObject, allowSingleReplica: Bool) {
@@ -77,13 +119,7 @@ package struct AdoptObject: CheckedBody {
         self.allowSingleReplica = allowSingleReplica
     }
 
-    package func validate() throws(ManagementError) {
-        guard max(label.utf8.count, id.utf8.count / 2) <= EndpointLimits.attributeBytes,
-            id.isEmpty || Hex.decode(id) != nil
-        else {
-            throw .invalid(
-                "the label or the ID is not valid",
-                "Send them as the list of the endpoint's objects shows them.")
-        }
-    }
+    package var object: TokenObject { TokenObject(type: type, label: label, id: id, adopted: false) }
+
+    package func validate() throws(ManagementError) { try object.validate() }
 }

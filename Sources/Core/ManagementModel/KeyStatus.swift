@@ -121,6 +121,8 @@ package struct MasterKeyStatus: Hashable, Sendable, Codable {
     package var credentials: Int?
     /// True for the factory key of a supplier's cards, which never becomes the active one.
     package var factoryKey: Bool?
+    /// Set if it was adopted with fewer replicas than its key store requires.
+    package var minimumReplicas: Int?
     /// What the HSMs' policies mean for this key.
     package var notes: [String]?
     /// The request that made it.

@@ -76,6 +76,8 @@ package enum ClientRequest: Hashable, Sendable, Codable {
         package var source: ManagedKey.AdoptedFrom
         /// What it must prove to be.
         package var keyCheckValue: String
+        /// What applications read back.
+        package var template: [ObjectAttribute]?
         package init(
             requestID: RequestID, algorithm: KeyAlgorithm, parameters: MasterKeyParameters = .init(),
             source: ManagedKey.AdoptedFrom,

@@ -252,6 +252,13 @@ extension Node {
             {
                 return answer(ticket, .refused(.catalog(refusal)))
             }
+            if case .hsm(.adoptObject(let key, let order, _, _)) = command, key.kind?.isPair == false,
+                catalog.key(ofRequest: order.requestID) == nil,
+                let refusal = catalog.labelRefusal(
+                    for: key.template, in: order.owner?.partition ?? Partition.defaultSlot)
+            {
+                return answer(ticket, .refused(.catalog(refusal)))
+            }
             propose(command, for: .client(ticket))
         }
     }

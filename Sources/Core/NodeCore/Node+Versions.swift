@@ -41,7 +41,9 @@ extension ClientRequest {
         case .access(let command, _): command.version
         case .credentials(let order, _): CatalogCommand.credentials(order).version
         case .objects, .importObject: PartitionCommand.version
-        case .generateKey, .importKey, .sealKey, .adoptKey, .importFactoryKey, .sealFactoryKey, .addKeyStore,
+        case .adoptKey(let adoption):
+            adoption.template == nil ? adoption.source.version : NativeRequest.version
+        case .generateKey, .importKey, .sealKey, .importFactoryKey, .sealFactoryKey, .addKeyStore,
             .activateKeyStore, .removeKeyStore, .reseal, .decideNumbering, .addEndpoint, .drainEndpoint,
             .enableEndpoint, .removeEndpoint, .retryLogin, .claimLogin, .reportLogin, .reportResults,
             .transferLeadership, .addNode, .promoteNode, .removeNode, .readCatalog, .readCredentials,

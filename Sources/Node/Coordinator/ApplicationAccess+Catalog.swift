@@ -38,13 +38,16 @@ extension ApplicationUser {
 }
 
 extension ManagedKey {
-    /// Whether applications may wrap it now.
-    func isExportable(in registry: PartitionRegistry) -> Bool {
-        application?.isExportable == true && keyState == .active && registry[partition]?.allowsExport == true
-    }
-
     /// CKA_LOCAL, CKA_ALWAYS_SENSITIVE and CKA_NEVER_EXTRACTABLE. A key that can be replicated has been extractable.
     var historyFlags: Directory.Key.Flags {
+        if adopted != nil {
+            let original: [ObjectAttribute] = requestedAttributes
+            let flags: [(UInt64, Directory.Key.Flags)] = [
+                (CKA.LOCAL, .local), (CKA.ALWAYS_SENSITIVE, .alwaysSensitive),
+                (CKA.NEVER_EXTRACTABLE, .neverExtractable),
+            ]
+            return Directory.Key.Flags(flags.filter { original.flag($0.0) }.map(\.1))
+        }
         guard importedCheckValue == nil, generated?.endpoint != .vault else {
             return application?.isLocalCopy == true ? .local : []
         }

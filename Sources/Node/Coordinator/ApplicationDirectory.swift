@@ -67,13 +67,19 @@ extension DirectoryPublisher {
         let given = object.attributes
         let objectClass = given.number(CKA.CLASS) ?? 0
         let isCertificate = objectClass == CKO.CERTIFICATE
-        let isPrivate = objectClass == CKO.DATA && given.value(CKA.sealedValue) != nil
+        let isPrivate =
+            objectClass == CKO.DATA ? given.value(CKA.sealedValue) != nil : given.flag(CKA.PRIVATE)
         var entry = Directory.Key(
             number: object.number, objectClass: objectClass,
             keyType: given.number(isCertificate ? CKA.CERTIFICATE_TYPE : CKA.KEY_TYPE) ?? 0,
             label: label(given), identifier: given.value(CKA.ID) ?? [], length: bits(given),
             flags: uses(given).union(isPrivate ? .isPrivate : []),
             attributes: further(given, beyond: managed) + permissions(given), replicas: [])
+        if object.isAdopted == true, given.flag(CKA.LOCAL) {
+            entry.flags.insert(.local)
+            entry.attributes +=
+                ApplicationKey.Kind(keyType: entry.keyType).map { [generatedBy($0.generation)] } ?? []
+        }
         entry.partition = object.partition
         return entry
     }
@@ -95,7 +101,7 @@ extension DirectoryPublisher {
         }
     }
 
-    private static func generatedBy(_ mechanism: UInt64) -> Directory.Attribute {
+    static func generatedBy(_ mechanism: UInt64) -> Directory.Attribute {
         .init(type: CKA.KEY_GEN_MECHANISM, value: ByteOrder.bigEndian(mechanism).reversed())
     }
 

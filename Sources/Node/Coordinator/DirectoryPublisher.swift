@@ -401,6 +401,7 @@ extension DirectoryPublisher {
         if let checkValue = Hex.decode(generated.proof.keyCheckValue) {
             attributes.append(.init(type: CKA.CHECK_VALUE, value: checkValue))
         }
+        if key.historyFlags.contains(.local) { attributes.append(generatedBy(key.algorithm.kind.generation)) }
         return Directory.Key(
             number: key.handle, objectClass: CKO.SECRET_KEY, keyType: key.algorithm.kind.keyType,
             label: key.label,

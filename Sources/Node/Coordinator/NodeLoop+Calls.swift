@@ -57,7 +57,8 @@ extension NodeLoop {
         let pinned = request.destinations.isEmpty ? [] : catalog.pinnedDestinations
         let isPinned = request.destination(notIn: pinned) == nil
         if isPinned,
-            catalog.objection(to: request, isFromPeer: peer != nil, isCurrent: health == .healthy) == nil
+            catalog.objection(
+                to: request, at: endpoint, isFromPeer: peer != nil, isCurrent: health == .healthy) == nil
         {
             return callHost(endpoint, request, pinned: pinned, deadline: deadline, completion: completion)
         }
@@ -93,7 +94,8 @@ extension NodeLoop {
         let outdated = EndpointFailure(
             .tokenHostLost,
             detail: "\(request.name): the catalog of node \(node.settings.id) is not up to date")
-        if let objection = node.catalog.objection(to: request, isFromPeer: peer != nil, isCurrent: isCurrent)
+        if let objection = node.catalog.objection(
+            to: request, at: endpoint, isFromPeer: peer != nil, isCurrent: isCurrent)
         {
             let detail = "\(request.name): \(objection)"
             logger.warning("rejected a request of node \(sender): \(detail)", metadata: ["peer": "\(sender)"])

@@ -126,7 +126,7 @@ extension NodeLoop {
         }
     }
 
-    private func generateStorageKey(_ done: @escaping @Sendable (ObjectOutcome) -> Void) {
+    func generateStorageKey(_ done: @escaping @Sendable (ObjectOutcome) -> Void) {
         let id = catalog.storageKeyRequest
         let finish: @Sendable (ObjectOutcome) -> Void = { outcome in
             if case .refused(_, let reason) = outcome {

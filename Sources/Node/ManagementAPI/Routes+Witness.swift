@@ -7,7 +7,8 @@ extension Routes {
     /// Reads that call an HSM or take a ticket, and the readiness check, which keeps load balancers away.
     private static let readsOfFullMembers = Set(
         [
-            API.isReady.info, API.listTokenObjects.info, API.discoverMasterKeys.info,
+            API.isReady.info, API.listTokenObjects.info, API.surveyToken.info, API.compareObject.info,
+            API.discoverMasterKeys.info,
             API.getRecovery.info, API.getTicketCard.info,
         ].map(\.id))
 

@@ -44,7 +44,7 @@ struct Routes: Sendable {
             observationRoutes + staleRoutes + accessRoutes + keyRoutes + [
                 (API.getDescription.info, description), (API.getMetrics.info, metrics),
                 (API.getOperation.info, operation),
-                (API.diversify.info, diversify), (API.drainEndpoint.info, drainEndpoint),
+                (API.diversify.info, diversify),
                 (API.previewCardList.info, previewList), (API.exportCardList.info, exportList),
             ]
         return Dictionary(uniqueKeysWithValues: routes.map { ($0.id, $1) })

@@ -87,6 +87,55 @@ extension Session {
         }
     }
 
+    /// Those of the types whose value is not empty. The values stay in the token.
+    package mutating func filledTypes(among types: [AttributeType], in object: ObjectHandle)
+        throws(PKCS11Error) -> [AttributeType]
+    {
+        try using([object]) { () throws(PKCS11Error) in
+            try lengths(of: types.filter(object.shape.mayHave), in: object).filter { $0.length > 0 }.map(
+                \.type)
+        }
+    }
+
+    /// The attributes in a nested template such as CKA_UNWRAP_TEMPLATE; nil if the module does not reveal all of them.
+    package mutating func nestedTemplate(_ type: AttributeType, of object: ObjectHandle) throws(PKCS11Error)
+        -> Template?
+    {
+        let stride: Int = MemoryLayout<CK_ATTRIBUTE>.stride
+        guard let bytes = try length(of: type, in: object), bytes.isMultiple(of: stride) else { return nil }
+        let count: Int = bytes / stride
+        func fill(_ inner: UnsafeMutablePointer<CK_ATTRIBUTE>?) -> Bool {
+            var outer: CK_ATTRIBUTE = CK_ATTRIBUTE(
+                type: type.rawValue, pValue: inner, ulValueLen: CK_ULONG(bytes))
+            var result: CK_RV = CKR_GENERAL_ERROR
+            try? getValues(object) { get in
+                result = get(&outer, 1)
+                return result
+            }
+            return result == CKR_OK && outer.ulValueLen == bytes
+        }
+        return try using([object]) { () throws(PKCS11Error) -> Template? in
+            var query: [CK_ATTRIBUTE] = Array(repeating: CK_ATTRIBUTE(), count: count)
+            guard query.withUnsafeMutableBufferPointer({ fill($0.baseAddress) }),
+                query.allSatisfy({ $0.ulValueLen <= Limits.attributeBytes })
+            else { return nil }
+            var storage: AttributeStorage = AttributeStorage(lengths: query.map { Int($0.ulValueLen) })
+            return storage.withCKAttributes(types: query.map { AttributeType($0.type) }) { inner, _ in
+                guard fill(inner), let inner else { return nil }
+                var template: Template = Template()
+                for (index, asked) in query.enumerated() {
+                    guard inner[index].type == asked.type, inner[index].ulValueLen == asked.ulValueLen else {
+                        return nil
+                    }
+                    let value = UnsafeRawBufferPointer(
+                        start: inner[index].pValue, count: Int(asked.ulValueLen))
+                    template.attributes.append(.init(type: AttributeType(asked.type), bytes: Array(value)))
+                }
+                return template
+            }
+        }
+    }
+
     private func lengths(
         of types: [AttributeType], in object: ObjectHandle
     ) throws(PKCS11Error) -> [SizedAttribute] {

@@ -1,22 +1,9 @@
 import ClusterModel
 import OperationWire
 import PKCS11
-import SoftwareVault
+import TokenOperations
 
-// Authenticated encryption of data that is kept outside the token hosts. The AES-256-GCM key of a message is the
-// encryption of a random salt under the storage key, computed by the HSM. This needs only CKM_AES_ECB of the HSM;
-// vendors disagree about GCM. The format is version (1 byte), salt (32), nonce (12), ciphertext, tag (16).
-
-/// What a message contains. It is authenticated, so a message cannot be opened as another kind.
-enum SealedContent: UInt8 {
-    case dataObject = 1
-    case sessionKey
-
-    /// Messages from before partitions belong to the default one.
-    fileprivate func associatedData(_ slot: SlotNumber) -> [UInt8] {
-        [rawValue] + (slot == Partition.defaultSlot ? [] : ByteOrder.bigEndian(UInt64(slot)))
-    }
-}
+// Gives a token host the storage key, and encrypts data with it in the format of StorageFormat.swift.
 
 /// Whether this token host can use the storage key.
 enum StorageKeyState {
@@ -46,8 +33,6 @@ extension DataRefusal {
 }
 
 extension DataWorker {
-    private static let sealVersion: UInt8 = 1
-    private static let saltBytes = 32
     /// How long after a rejection the cluster is not asked for the storage key again, unless its HSMs change.
     private static let storageKeyRetryMilliseconds: Int64 = 5_000
     /// How long after a client's latest poll its request counts as awaited.
@@ -100,34 +85,28 @@ extension DataWorker {
     {
         var sealing: (salt: [UInt8], key: [UInt8]) = try sealingKey(for: content)
         defer { sealing.key.zero() }
-        return try [Self.sealVersion] + sealing.salt
-            + SoftwareVault.seal(plaintext, under: sealing.key, bound: content.associatedData(slot))
+        return try content.seal(plaintext, salt: sealing.salt, key: sealing.key, in: slot)
     }
 
     private func sealingKey(for content: SealedContent) throws -> (salt: [UInt8], key: [UInt8]) {
-        func newSalt() -> [UInt8] {
-            (0..<Self.saltBytes / 8).flatMap { _ in ByteOrder.bigEndian(UInt64.random(in: 0 ... .max)) }
-        }
         guard content == .sessionKey, let storageKey = service.policy?.current.storageKey else {
-            let salt: [UInt8] = newSalt()
+            let salt: [UInt8] = SealedContent.newSalt()
             return (salt, try messageKey(salt, for: content))
         }
         let origin: SealingKeyCache.Origin = SealingKeyCache.Origin(
             storageKey: storageKey, epoch: service.packagingEpoch.load(ordering: .relaxed))
-        return try service.sealingKey.key(from: origin, newSalt: newSalt) { try messageKey($0, for: content) }
+        return try service.sealingKey.key(from: origin, newSalt: SealedContent.newSalt) {
+            try messageKey($0, for: content)
+        }
     }
 
     func unseal(_ message: [UInt8], as content: SealedContent, in slot: SlotNumber = Partition.defaultSlot)
         throws -> [UInt8]
     {
-        guard message.first == Self.sealVersion, message.count > Self.saltBytes else {
-            throw DataRefusal(.encryptedDataInvalid)
-        }
-        var key = try messageKey(Array(message[1...Self.saltBytes]), for: content)
+        guard let salt = SealedContent.salt(of: message) else { throw DataRefusal(.encryptedDataInvalid) }
+        var key = try messageKey(salt, for: content)
         defer { key.zero() }
-        let sealed = Array(message.dropFirst(1 + Self.saltBytes))
-        guard let plaintext = SoftwareVault.open(sealed, under: key, bound: content.associatedData(slot))
-        else {
+        guard let plaintext = content.open(message, key: key, in: slot) else {
             throw DataRefusal(.encryptedDataInvalid)
         }
         return plaintext

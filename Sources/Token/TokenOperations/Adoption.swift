@@ -5,43 +5,40 @@ import ClusterModel
 import PKCS11
 
 extension TokenOperator {
-    /// The attributes that certificates and public keys keep, apart from their uses.
+    /// The attributes of certificates and public keys that nodes before `NativeRequest.version` keep.
     private static let publicTypes: [UInt64] =
         [
             CKA.CLASS, CKA.LABEL, CKA.VALUE, CKA.CERTIFICATE_TYPE, CKA.ISSUER, CKA.SERIAL_NUMBER,
             CKA.KEY_TYPE,
-            CKA.SUBJECT, CKA.ID,
+            CKA.SUBJECT, CKA.ID, CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP,
         ] + ApplicationKey.Kind.publicComponents
 
     func listForeign() throws -> [ForeignObject] {
-        let classes = CKO.CERTIFICATE...CKO.SECRET_KEY
-        return try allObjects().compactMap { entry in
-            guard let object = entry.object, let number = entry.objectClass.map({ UInt64($0.rawValue) }),
-                classes.contains(number),
-                !object.label.hasPrefix("HSMCluster "), KeyLabel.read(object.label) == .other
-            else { return nil }
-            return ForeignObject(
-                objectClass: number, name: ForeignKey(label: object.label, identity: object.identity))
+        try allObjects().compactMap(\.name).filter {
+            (CKO.CERTIFICATE...CKO.SECRET_KEY).contains($0.objectClass)
+                && !$0.name.label.hasPrefix(ForeignObject.reservedPrefix)
+                && KeyLabel.read($0.name.label) == .other
         }
     }
 
     /// - Parameter choices: A secret key with each proof to try.
-    func describe(_ foreign: ForeignObject, challenge: [UInt8], choices: (ApplicationKey) -> [ApplicationKey])
-        throws -> HSMReply
-    {
+    func describe(
+        _ foreign: ForeignObject, challenge: [UInt8], options: DescriptionOptions?,
+        choices: (ApplicationKey) -> [ApplicationKey]
+    ) throws -> HSMReply {
         let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
-        guard foreign.objectClass >= CKO.PRIVATE_KEY else {
-            return .publicObject(
-                try values(of: object, Self.publicTypes + [CKA.ENCRYPT, CKA.VERIFY, CKA.WRAP]))
+        let attributes: [ObjectAttribute] = try portableAttributes(of: object, class: foreign.objectClass)
+        guard foreign.hasSecret else {
+            return .publicObject(attributes.filter { Self.publicTypes.contains($0.type) })
         }
-        // These restrictions would be lost on other HSMs.
-        guard
-            try values(of: object, [CKA.ALWAYS_AUTHENTICATE, CKA.WRAP_WITH_TRUSTED]).allSatisfy({
-                $0.value == [0]
-            }),
-            try [CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE].allSatisfy({
-                try session.length(of: AttributeType(UInt($0)), in: object) ?? 0 == 0
-            })
+        // These restrictions would be lost on other HSMs. A node that sends options has checked the templates.
+        guard !attributes.flag(CKA.ALWAYS_AUTHENTICATE),
+            try options != nil
+                || !attributes.flag(CKA.WRAP_WITH_TRUSTED)
+                    && session.filledTypes(
+                        among: [CKA.WRAP_TEMPLATE, CKA.UNWRAP_TEMPLATE].map { AttributeType(UInt($0)) },
+                        in: object
+                    ).isEmpty
         else {
             throw EndpointFailure(
                 .mechanismMissing,
@@ -49,18 +46,21 @@ extension TokenOperator {
                     "the key has CKA_ALWAYS_AUTHENTICATE, CKA_WRAP_WITH_TRUSTED or a wrap template, which its replicas would lose"
             )
         }
-        var (key, kind) = try describe(object, DecoratedLabel.plain(foreign.name.label), publicHalves())
-        key.template += try values(
-            of: object,
-            [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS])
-        let isExtractable = try session.attribute(.extractable, of: object) == true
+        let isExtractable: Bool = attributes.isWrappable
+        var (key, kind) = try describe(
+            object, DecoratedLabel.plain(foreign.name.label),
+            isExtractable || options == nil ? publicHalves() : nil)
+        key.template += attributes.filter {
+            [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS].contains($0.type)
+        }
+        if options?.triesCopy == true, !isExtractable {
+            try session.destroyObject(twin(of: object, as: key, isExtractable: false))
+        }
         guard let pair = kind.pair else {
-            // The provider computes the check value only with a block cipher key that may encrypt.
-            if !kind.isBlockCipher || !key.template.flag(CKA.ENCRYPT) {
-                key.template += try values(of: object, [CKA.CHECK_VALUE])
-            }
+            // The provider could compute the check value only while the key may encrypt in ECB mode.
+            key.template += attributes.filter { $0.type == CKA.CHECK_VALUE }
             return try firstProved(among: choices(key)) { key in
-                let proof: KeyProof = try withProvingKey(object, key, isExtractable: isExtractable) {
+                let proof: KeyProof = try withProvingKey(object, attributes, as: key.forReplicas) {
                     try secretProof($0, kind, key, challenge)
                 }
                 return .foreignKey(key, proof, isExtractable: isExtractable)
@@ -76,18 +76,29 @@ extension TokenOperator {
             isExtractable: isExtractable)
     }
 
-    /// Runs `body` with the original, or with a session copy that has the further use which its replicas will get.
-    private func withProvingKey(
-        _ original: ObjectHandle, _ key: ApplicationKey, isExtractable: Bool,
+    /// Runs `body` with the original. Takes a session copy instead if the replicas have a use that the original lacks,
+    /// or if they will be free of its CKA_ALLOWED_MECHANISMS.
+    func withProvingKey(
+        _ original: ObjectHandle, _ attributes: [ObjectAttribute], as replica: ApplicationKey,
         _ body: (ObjectHandle) throws -> KeyProof
     ) throws -> KeyProof {
-        guard key.forReplicas != key else { return try body(original) }
+        let lacksUse: Bool = replica.provingAttribute.map { !attributes.flag($0) } ?? false
+        let isRestricted: Bool = attributes.value(CKA.ALLOWED_MECHANISMS) != nil && attributes.isWrappable
+        guard replica.proofMechanism == nil, lacksUse || isRestricted else { return try body(original) }
+        return try withTemporary(twin(of: original, as: replica, isExtractable: attributes.isWrappable), body)
+    }
+
+    /// A session object that is made as the replica would be.
+    private func twin(of original: ObjectHandle, as key: ApplicationKey, isExtractable: Bool) throws
+        -> ObjectHandle
+    {
         var template: Template = try ObjectSpecification(
-            identity: session.randomBytes(16), label: TrialRun.label, key: key.forReplicas,
-            isExtractable: isExtractable
+            identity: session.randomBytes(16), label: TrialRun.label, key: key, isExtractable: isExtractable
         ).template()
         template[.token] = false
-        return try withTemporary(duplicate(original, as: template, secretBytes: key.secretBytes), body)
+        // Where the HSM does not report it, the length selects only a wrapping mechanism.
+        return try duplicate(
+            original, as: template, secretBytes: key.kind?.isPair == true ? nil : key.secretBytes ?? 16)
     }
 
     /// Copies a foreign key to a replica; true if the replica already existed.
@@ -164,14 +175,28 @@ extension TokenOperator {
         try session.destroyObject(replica)
     }
 
-    /// Copies a key on its token with C_CopyObject, or else by wrapping it for the token itself.
+    /// Copies a key on its token with C_CopyObject, or else by wrapping it for the token itself. Wrapping comes first
+    /// for a key with CKA_ALLOWED_MECHANISMS, which a copy would inherit. The token hosts enforce that list.
     private func duplicate(
         _ original: ObjectHandle, as template: Template, secretBytes: Int?, publicHalf: [ObjectAttribute] = []
     ) throws -> ObjectHandle {
         let flags = ([.token, .private, .sensitive] + KeyUsage().permissions.map(\.0)).filter {
             template[$0] != nil
         }
-        let current = try session.attributes(of: original, flags.map(\.type))
+        let current = try session.attributes(
+            of: original, flags.map(\.type) + [AttributeKey<MechanismSet>.allowedMechanisms.type])
+        func rewrap() throws -> ObjectHandle {
+            var own = try transportKey()
+            own.hashes = OAEPHash.allCases
+            return try unwrap(
+                export(original, secretBytes: secretBytes, for: own), template: template,
+                secretBytes: secretBytes, publicHalf: publicHalf)
+        }
+        if template[.extractable] == true, current[.allowedMechanisms]?.numbers.isEmpty == false,
+            let copy = try unlessPolicyRefuses(rewrap)
+        {
+            return copy
+        }
         // Only differences: SoftHSM refuses to make a sensitive key sensitive.
         let changes = Template {
             $0[.label] = template[.label]
@@ -191,18 +216,6 @@ extension TokenOperator {
                 detail: "adopt: the HSM does not copy this key (C_CopyObject), and the key is not extractable"
             )
         }
-        var own = try transportKey()
-        own.hashes = OAEPHash.allCases
-        return try unwrap(
-            export(original, secretBytes: secretBytes, for: own), template: template,
-            secretBytes: secretBytes, publicHalf: publicHalf)
-    }
-
-    func values(of object: ObjectHandle, _ numbers: [UInt64]) throws -> [ObjectAttribute] {
-        let types = numbers.map { AttributeType(rawValue: UInt($0)) }
-        let found = try session.attributes(of: object, types)
-        return zip(numbers, types).compactMap { number, type in
-            found[AttributeKey<[UInt8]>(type)].flatMap { $0.isEmpty ? nil : ObjectAttribute(number, $0) }
-        }
+        return try rewrap()
     }
 }

@@ -79,6 +79,7 @@ extension TokenOperator {
     private func computation(
         _ key: ObjectHandle, _ kind: ApplicationKey.Kind, _ asked: ApplicationKey, _ challenge: [UInt8]
     ) throws -> [UInt8] {
+        if let use = asked.proofMechanism { return try computation(key, kind, by: use, challenge) }
         guard case .blockCipher(let algorithm) = kind.descriptor.proof else {
             // CKM_SHA256_HMAC; tokens may want a key as long as the digest, so CKM_SHA_1_HMAC for shorter ones.
             let hash: UInt =
@@ -91,6 +92,41 @@ extension TokenOperator {
         case CKA.DECRYPT: try session.decrypt(challenge, with: key, using: algorithm.codebook)
         case CKA.SIGN: try session.sign(challenge, with: key, using: algorithm.cmac)
         default: try probeByDerivation(key, algorithm, challenge)
+        }
+    }
+
+    /// One of `ApplicationKey.permittedProofs`. Only a digest of the result leaves the token host.
+    private func computation(
+        _ key: ObjectHandle, _ kind: ApplicationKey.Kind, by use: MechanismUse, _ challenge: [UInt8]
+    ) throws -> [UInt8] {
+        let type: MechanismType = MechanismType(UInt(use.mechanism))
+        let mechanism: Mechanism =
+            switch use.mechanism {
+            case CKM.AES_CBC, CKM.AES_CBC_PAD: Mechanism(type, parameter: Array(challenge.prefix(16)))
+            case CKM.DES3_CBC, CKM.DES3_CBC_PAD: Mechanism(type, parameter: Array(challenge.prefix(8)))
+            case CKM.AES_CTR:
+                Mechanism(type, structure: [.number(32), .inline(challenge.prefix(12) + [0, 0, 0, 1])])
+            case CKM.AES_GCM:
+                Mechanism(
+                    type,
+                    structure: [
+                        .pointer(Array(challenge.prefix(12))), .number(12), .number(96), .pointer([]),
+                        .number(0),
+                        .number(128),
+                    ])
+            default: Mechanism(type)
+            }
+        switch use.function {
+        case CKF.ENCRYPT: return try session.encrypt(challenge, with: key, using: mechanism)
+        case CKF.DECRYPT: return try session.decrypt(challenge, with: key, using: mechanism)
+        case CKF.SIGN: return try session.sign(challenge, with: key, using: mechanism)
+        case CKF.WRAP:
+            var template: Template = Self.throwaway(bytes: nil)
+            template[.value] = Array(challenge.prefix(32))
+            return try withTemporary(session.createObject(template)) {
+                try session.wrapKey($0, under: key, using: mechanism)
+            }
+        default: return try probeByDerivation(key, kind == .aes ? .aes256 : .desEDE3, challenge)
         }
     }
 

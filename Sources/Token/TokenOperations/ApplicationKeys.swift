@@ -232,7 +232,7 @@ extension ObjectSpecification {
         if key.template.flag(signRecover) { template[Self.flag(signRecover)] = true }
         if isSealed == true { template.seal() }
         // Last: SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
-        template[.modifiable] = isExtractable
+        template[.modifiable] = isExtractable || isRenamable == true
         return template
     }
 

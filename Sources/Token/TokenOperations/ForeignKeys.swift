@@ -14,16 +14,11 @@ extension TokenOperator {
     func examine(_ foreign: ForeignKey) throws -> ForeignKeyReport {
         let object = try foreignObject(foreign)
         let attributes = try session.attributes(of: object, ObjectLimits.described)
-        let permissions = try session.attributes(
-            of: object, KeyUsage().permissions.map(\.0.type))
+        let portable: [ObjectAttribute] = try portableAttributes(of: object, class: CKO.SECRET_KEY)
         var report = ForeignKeyReport(
             algorithm: attributes.algorithm, keyCheckValue: nil,
             isExtractable: attributes[.extractable] ?? false)
-        report.usage = KeyUsage(
-            KeyUsage.attributes.filter {
-                permissions[AttributeKey<Bool>(AttributeType(rawValue: UInt($0.types[0])))] == true
-            }.map(\.use))
-        guard permissions[.derive] == true || permissions[.encrypt] == true else { return report }
+        report.usage = KeyUsage(KeyUsage.attributes.filter { portable.flag($0.types[0]) }.map(\.use))
         // Only the cipher matters to a check value, and all AES lengths share it.
         let cipher: KeyAlgorithm
         switch attributes[.keyType] {
@@ -32,9 +27,22 @@ extension TokenOperator {
         default: return report
         }
         let challenge = [UInt8](repeating: 0, count: Self.foreignChallengeBytes)
-        let proof: KeyProof = try proof(of: object, cipher, challenge: challenge)
+        // The replicas of a key that only computes MACs also derive, because that is how they are verified.
+        let derives: Bool = portable.flag(CKA.DERIVE) || !portable.flag(CKA.ENCRYPT)
+        var key = ApplicationKey(mechanism: cipher.kind.generation, template: portable, publicTemplate: nil)
+        if attributes[.keyType] == .des2 { key.mechanism = CKM.DES2_KEY_GEN }
+        if report.algorithm == nil { key.template.removeAll { $0.type == CKA.VALUE_LEN } }
+        key.template.set(ObjectAttribute(CKA.DERIVE, derives))
+        func prove() throws -> KeyProof {
+            try withProvingKey(object, portable, as: key) {
+                try self.proof(of: $0, cipher, challenge: challenge)
+            }
+        }
+        guard let proof = try derives == portable.flag(CKA.DERIVE) ? prove() : unlessRejected(prove) else {
+            return report
+        }
         report.keyCheckValue = proof.knownCheckValue
-        if permissions[.derive] == true {
+        if derives {
             report.substitute = KeyProof.substituteCheckValue(probe: proof.probe)
         }
         return report
@@ -45,24 +53,7 @@ extension TokenOperator {
     /// The one object of this class with this label and CKA_ID.
     func foreignObject(_ foreign: ForeignKey, _ objectClass: ObjectClass = .secretKey) throws -> ObjectHandle
     {
-        let template = Template {
-            $0[.objectClass] = objectClass
-            $0[.token] = true
-            if foreign.identity.isEmpty
-                || objectClass == .secretKey && KeyIdentity(bytes: foreign.identity) == nil
-            {
-                $0[.label] = foreign.label
-            }
-            if !foreign.identity.isEmpty { $0[.id] = foreign.identity }
-        }
-        var found = try session.findTokenObjects(matching: template, limit: ObjectLimits.duplicates).filter {
-            $0.identity[.id] ?? [] == foreign.identity
-        }
-        // Scans name a replica of another catalog by its identity, whichever CKA_ID it has.
-        if found.isEmpty, KeyIdentity(bytes: foreign.identity) != nil, objectClass != .publicKey {
-            found = try replicas(of: foreign.identity, [objectClass])
-        }
-        found.removeAll { ReplicaLabel.original($0.identity[.label] ?? "") != foreign.label }
+        let found = try nativeObjects(ForeignObject(objectClass: UInt64(objectClass.rawValue), name: foreign))
         guard let object = found.first else {
             throw EndpointFailure(.keyNotFound, detail: "no key labelled '\(foreign.label)' with that CKA_ID")
         }

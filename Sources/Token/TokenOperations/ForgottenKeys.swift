@@ -22,8 +22,10 @@ extension TokenOperator {
         }
     }
 
+    /// - Parameter destinations: Nil for a key that cannot be wrapped, and whose length may thus stay unknown.
     func describe(
-        _ object: ObjectHandle, _ label: String, _ destinations: [TransportPublicKey]
+        _ object: ObjectHandle, _ label: String,
+        _ destinations: @autoclosure () throws -> [TransportPublicKey]?
     ) throws -> (ApplicationKey, ApplicationKey.Kind) {
         let attributes = try session.attributes(of: object, ObjectLimits.described)
         guard let type = attributes[.keyType], let kind = ApplicationKey.Kind(keyType: UInt64(type.rawValue))
@@ -48,6 +50,10 @@ extension TokenOperator {
             // Some tokens do not tell it of what was unwrapped. Key wrap adds 8 bytes, to whole blocks of 8, which AES
             // keys are and nearly all others.
             if length == 0 {
+                guard let destinations = try destinations() else {
+                    key.lacksLength = true
+                    return (key, kind)
+                }
                 let packages = try destinations.lazy.map { try export(object, key, for: $0) }
                 guard let package = packages.first(where: \.showsLength) else {
                     throw EndpointFailure(.keyMismatch, detail: "the token does not report the key length")

@@ -22,6 +22,15 @@ struct Inventory {
                     && label.hasPrefix(ObjectLabel.prefix)
         }
 
+        /// The name as an application has set it.
+        var name: ForeignObject? {
+            guard let object, let objectClass else { return nil }
+            return ForeignObject(
+                objectClass: UInt64(objectClass.rawValue),
+                name: ForeignKey(label: DecoratedLabel.withoutSuffix(object.label), identity: object.identity)
+            )
+        }
+
         var isMasterKey: Bool { object?.label.hasPrefix(KeyLabel.prefix) == true }
     }
 
@@ -50,6 +59,8 @@ struct Inventory {
     /// The last list that was sent, from which the next update is computed.
     var reported: [ObjectHandle: KeyObject] = [:]
     var revision = UInt64.random(in: 0 ... .max)
+    /// The latest complete listings, each with the value of `reads` when it began.
+    var listings: [(id: Identifier128, start: Int)] = []
 
     var unread: Int { recent.count + backlog.count }
 
@@ -79,6 +90,17 @@ struct Inventory {
             }
         }
         return keys
+    }
+
+    mutating func update(for query: InventoryQuery) -> InventoryUpdate {
+        var update: InventoryUpdate = update(since: query.revision)
+        guard let known = query.nativeKeysDigest else { return update }
+        let keys: [ForeignObject] = entries.values.compactMap(\.name).filter {
+            $0.hasSecret && !$0.name.label.hasPrefix(ForeignObject.reservedPrefix)
+        }
+        let digest: UInt64 = keys.reduce(0) { $0 &+ UInt64(truncatingIfNeeded: $1.hashValue) }
+        if digest != known { (update.nativeKeys, update.nativeKeysDigest) = (keys, digest) }
+        return update
     }
 
     mutating func update(since known: UInt64?) -> InventoryUpdate {
@@ -120,7 +142,7 @@ extension TokenOperator {
                 guard let handle = inventory.nextRoutineRead(prefersMasterKey: turn == 0) else { break }
                 try read(handle, &inventory)
             }
-            return inventory.update(since: query.revision)
+            return inventory.update(for: query)
         }
     }
 
@@ -147,6 +169,28 @@ extension TokenOperator {
             }
             try read(known, &inventory, until: start + Inventory.slice / 2)
             return inventory.entries.sorted { $0.key.number < $1.key.number }.map(\.value)
+        }
+    }
+
+    /// Every token object as it has been since `listing` was first requested. Applications that are connected directly
+    /// can rename objects without the inventory noticing soon.
+    func listAll(_ listing: Identifier128) throws -> NativeListing {
+        try cache.inventory.withLock { inventory in
+            try list(&inventory)
+            let start: Int = inventory.listings.first { $0.id == listing }?.start ?? inventory.reads
+            inventory.listings = inventory.listings.filter { $0.id != listing }.suffix(7) + [(listing, start)]
+            func unread() -> [ObjectHandle] {
+                Array(inventory.recent.union(inventory.backlog))
+                    + inventory.entries.filter { $0.value.sequence <= start }.keys
+            }
+            try read(unread(), &inventory, until: Inventory.now + Inventory.slice)
+            var result: NativeListing = NativeListing()
+            result.unread = unread().count
+            guard result.unread == 0 else { return result }
+            let names: [ForeignObject] = inventory.entries.values.compactMap(\.name)
+            result.unnamed = inventory.entries.count - names.count
+            result.objects = names.filter { !ObjectLimits.deviceClasses.contains($0.objectClass) }
+            return result
         }
     }
 
@@ -272,6 +316,8 @@ extension TokenOperator {
 extension ObjectLimits {
     /// Handles per C_FindObjects call when the whole token is listed.
     fileprivate static let listed = 32_768
+    /// CKO_HW_FEATURE, CKO_MECHANISM and CKO_PROFILE describe the HSM itself.
+    fileprivate static let deviceClasses: Set<UInt64> = [5, 7, 9]
     fileprivate static let inventoried: [(type: AttributeType, length: Int)] = [
         (AttributeKey<ObjectClass>.objectClass.type, MemoryLayout<UInt>.size),
         (AttributeKey<String>.label.type, EndpointLimits.attributeBytes),

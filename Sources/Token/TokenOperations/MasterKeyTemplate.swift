@@ -60,7 +60,7 @@ extension KeySpecification {
             if isSealed == true { $0.seal() }
             // CKA_EXTRACTABLE can be taken back later only on an object that may be modified at all. This comes last:
             // SoftHSM, unwrapping, refuses whatever follows a false CKA_MODIFIABLE.
-            $0[.modifiable] = isExtractable || !isTokenObject
+            $0[.modifiable] = isExtractable || isRenamable == true || !isTokenObject
         }
     }
 }

@@ -95,12 +95,35 @@ extension EndpointRequest {
         case .checkReplica(let expected, _):
             try validate(.alternativeProofs(expected, expected.alternatives?.map(\.function) ?? []))
         case .packageRandomKey(let packaging): try validate(packaging)
-        case .describeForeign(_, let challenge, let use, _):
+        case .describeForeign(_, let challenge, let use, _, _):
             try validate(challenge: challenge)
             guard use.map([CKA.ENCRYPT, CKA.DECRYPT, CKA.SIGN, CKA.DERIVE].contains) != false else {
                 throw EndpointFailure(.invalidRequest, detail: "examine: no proof has this use")
             }
         case .adoptObject(let specification, _): try validate(specification)
+        case .native(let request): try validate(request)
+        }
+    }
+
+    private func validate(_ request: NativeRequest) throws(EndpointFailure) {
+        switch request {
+        case .list, .eraseHelpers: break
+        case .read(let object, let proofs):
+            try demand(object.objectClass <= CKO.SECRET_KEY, "objects of this class cannot be read")
+            try demand(proofs.count <= NativeObject.groupLimit.objects, "too many proofs")
+            for proof in proofs { try validate(.checkReplica(proof, alternativesFirst: false)) }
+        case .create(let object, let source, _):
+            let name = ForeignObject(object.attributes)
+            try demand(name.hasSecret == (source != nil), "a key is created only from a replica")
+            try demand(!name.name.label.hasPrefix(ForeignObject.reservedPrefix), "the label is reserved")
+            guard let source else { break }
+            try demand(object.attributes.flag(CKA.SENSITIVE), "the key must be sensitive")
+            try validate(source.replica)
+            try validate(challenge: source.proof.challenge)
+            if let wrapped = source.wrapped { try validate(wrapped) }
+        case .sealData(let value, let key, _), .openData(let value, let key, _):
+            try validate(key)
+            try demand(value.count <= ApplicationObjectLimits.objectBytes, "the value is too long")
         }
     }
 

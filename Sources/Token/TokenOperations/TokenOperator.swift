@@ -206,11 +206,20 @@ package final class TokenOperator {
             return try checkReplica(expected, alternativesFirst: alternativesFirst)
         case .tryKey(let trial): return try namingCrash(KeyTrial(self, trial).run)
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
-        case .describeForeign(let object, let challenge, let use, let mayChoose):
+        case .describeForeign(let object, let challenge, let use, let mayChoose, let options):
             return .hsm(
-                try describe(object, challenge: challenge) {
-                    mayChoose == true ? $0.proofChoices : [$0.proved(by: use)]
+                try describe(object, challenge: challenge, options: options) { key in
+                    guard mayChoose == true else {
+                        var chosen: ApplicationKey = key.proved(by: use)
+                        chosen.proofMechanism = options?.proofMechanism
+                        return [chosen]
+                    }
+                    // The results of a master key are checked with its proof, which has to be the usual one.
+                    let isRestricted: Bool =
+                        key.template.value(CKA.ALLOWED_MECHANISMS) != nil && !KeyLabel.names(key.template)
+                    return key.proofChoices + (options != nil && isRestricted ? key.permittedProofs : [])
                 })
+        case .native(let request): return .hsm(.native(try carryOut(request)))
         case .adoptObject(let specification, let foreign):
             return .made(adopted: try adoptObject(specification, from: foreign))
         }

@@ -85,7 +85,7 @@ extension TokenOperator {
         return nil
     }
 
-    private func proof(of object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]) throws
+    func proof(of object: ObjectHandle, _ replica: ReplicaSpecification, _ challenge: [UInt8]) throws
         -> KeyProof
     {
         switch replica {

@@ -90,7 +90,7 @@ extension Simulation {
                 report.isProved = true
                 return .success(.hsm(.alternativeProofs(report)))
             }
-        case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing, .tryKey:
+        case .packageRandomKey, .listForeign, .describeForeign, .adoptObject, .sealing, .tryKey, .native:
             return .failure(EndpointFailure(.invalidRequest, detail: "simulated tokens do not do this"))
         }
     }

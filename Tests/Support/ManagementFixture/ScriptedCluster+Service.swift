@@ -44,6 +44,12 @@ extension ScriptedCluster {
         service.handle(API.adoptObject) { [self] in
             await adoptObject($0.parameters, $0.body, requestID: $0.id)
         }
+        service.handle(API.surveyToken) { _ in TokenSurvey(.present) }
+        service.handle(API.compareObject) { $0.parameters.object }
+        service.handle(API.beginAdoption) { [self] in try await move($0.parameters, to: .inService, $0.id) }
+        service.handle(API.beginHandOver) { [self] in try await move($0.parameters, to: .drained, $0.id) }
+        service.handle(API.handOverObject) { $0.body.object }
+        service.handle(API.finishHandOver) { _ in HandOverProgress() }
         service.handle(API.listConnectionTemplates) { [self] _ in await connectionTemplates() }
         service.handle(API.scanModule) { [self] in try await scanModule($0.body) }
         service.handle(API.listKeyStores) { [self] _ in try await keyStores() }

@@ -49,6 +49,16 @@ def test_a_new_hsm_is_checked_added_and_removed(browser, cluster, token, picture
     page.click("Remove hsm-new")
     page.click("Remove", "dialog button")
     page.sees("hsm-new is removed.")
+    page.click("Close")
+
+    *others, last = cluster.endpoints
+    for name in others:
+        cluster.json("endpoints", "drain", name)
+    page.click(f"Drain {last}")
+    page.click("Drain", "dialog button")
+    page.sees(f"{last} is the last HSM in service.")
+    page.click("Drain anyway", "dialog button")
+    page.sees(f"{last} is drained.")
     assert page.complaints == [], page.complaints
 
 

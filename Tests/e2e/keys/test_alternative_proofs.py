@@ -38,7 +38,7 @@ def test_only_the_intact_replica_gives_macs_without_encryption(cluster, fault, p
     owner = partition and (cluster.add_partition(partition), partition)
     values = create(cluster, ["CMS MK 00", LABEL], owner)
     damage(cluster, ("hsm-a", "CMS MK 00"))
-    cluster.cli("endpoints", "drain", "hsm-b")
+    cluster.cli("endpoints", "drain", "hsm-b", "--yes")
     with cluster.application() as default:
         session = Session(default.module, *owner) if owner else default
         damaged, intact = (session.key(label) for label in values)
@@ -69,7 +69,7 @@ def test_a_replica_that_fails_its_alternative_proofs_is_excluded_and_replaced(cl
     owner = partition and (cluster.add_partition(partition), partition)
     values = create(cluster, ["CMS MK 00", LABEL], owner)
     damage(cluster, ("hsm-a", "CMS MK 00"))
-    cluster.cli("endpoints", "drain", "hsm-b")
+    cluster.cli("endpoints", "drain", "hsm-b", "--yes")
     with cluster.application() as default:
         session = Session(default.module, *owner) if owner else default
         damaged, intact = (session.key(label) for label in values)
@@ -95,7 +95,7 @@ def test_a_key_works_again_when_its_proofs_stop_crashing(cluster):
 
     with cluster.application() as session:
         key = session.create(LABEL, **AES, DERIVE=True, VALUE=VALUE)
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         # Only the proofs use these functions.
         cluster.order("hsm-a", "C_Encrypt crash", "C_Sign crash")
         wait_for("a crash of each proof", lambda: crashes() >= 2)
@@ -109,7 +109,7 @@ def test_each_function_of_a_key_can_prove_it(cluster):
     with cluster.application() as session:
         deriving = session.create("CMS MK 00", **AES, DERIVE=True, VALUE=VALUE)
         decrypting = session.create("CMS MK 01", **AES, ENCRYPT=True, DECRYPT=True, SIGN=True, VALUE=OTHER)
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         # Until the provider has learnt of that, hsm-b confirms the results, which then need no proof.
         await_exclusion(cluster, "C_DeriveKey", lambda: session.derive(deriving))
         cluster.order("hsm-a", "C_Encrypt 0x80000035")
@@ -126,7 +126,7 @@ def test_each_function_of_a_key_can_prove_it(cluster):
 )
 def test_an_alternative_proof_finds_a_fault_in_the_function_in_use(cluster, fault, use, function):
     value = create(cluster, [LABEL])[LABEL]
-    cluster.cli("endpoints", "drain", "hsm-b")
+    cluster.cli("endpoints", "drain", "hsm-b", "--yes")
     with cluster.application() as session:
         key = session.key(LABEL)
         cluster.order("hsm-a", f"C_Encrypt {fault}")
@@ -159,7 +159,7 @@ def test_a_call_waits_for_a_late_proof(cluster, absence):
         second = session.create("CMS MK 01", **AES, DERIVE=True, VALUE=OTHER)
         cluster.order("hsm-b", "operations 0x30")
         if absence == "drained":
-            cluster.cli("endpoints", "drain", "hsm-b")
+            cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         # Only the proofs use these functions.
         late = "C_Encrypt delay=2200", "C_Sign 0x68"
         cluster.order("hsm-a", *late)

@@ -107,7 +107,7 @@ def test_the_only_available_replica_is_proved_before_it_is_used_unchecked(cluste
     damage(cluster, *(("hsm-a", label) for label in damaged))
     cluster.order("hsm-b", "operations 0x30", "C_VerifyInit 0x30")
     if absence == "drained":
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
     with cluster.module() as module:
         session = Session(module, *partition)
         for _ in range(5):
@@ -183,7 +183,7 @@ def test_damaged_sources_do_not_displace_the_last_intact_one(cluster):
     value = create(cluster, [label])[label]
     cluster.settle()
     original = key_states(cluster)[label]["sources"]
-    cluster.cli("endpoints", "drain", original[0])
+    cluster.cli("endpoints", "drain", original[0], "--yes")
     wait_for("the promotion", lambda: len(key_states(cluster)[label]["sources"]) == 3)
     damage(cluster, *((hsm, label) for hsm in original), serving=False)
     wait_for("the return", lambda: cluster.try_json("endpoints", "enable", original[0]))

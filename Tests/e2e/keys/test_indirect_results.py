@@ -145,7 +145,7 @@ def test_every_master_key_behind_a_result_is_proved(cluster, absence):
         keys = {label: session.key(label) for label in values}
         uses = [wrap, check_value, check_value_with_hidden_value]
         if absence == "drained":
-            cluster.cli("endpoints", "drain", "hsm-b")
+            cluster.cli("endpoints", "drain", "hsm-b", "--yes")
             uses.append(export)
         else:
             # It can still receive a new token key.

@@ -406,7 +406,7 @@ def drain_and_enable(cluster, endpoint, await_calls):
     def has_other_sources(key):
         return len({one["endpoint"] for one in key["replicas"] if one.get("source")} - {endpoint}) == 2
 
-    cluster.json("endpoints", "drain", endpoint)
+    cluster.json("endpoints", "drain", endpoint, "--yes")
     try:
         wait_for("other source replicas", lambda: all(map(has_other_sources, cluster.json("masterkey", "list"))))
         await_calls()

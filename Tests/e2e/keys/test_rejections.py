@@ -246,7 +246,7 @@ def test_a_rejection_needs_one_hsm_with_capacity_for_the_valid_input(cluster):
         cluster.order("hsm-b")
         cluster.await_service()
         assert verify("C_GenerateKey busy", on=["hsm-b"]) == {"SIGNATURE_INVALID"}
-        cluster.cli("endpoints", "drain", "hsm-a")
+        cluster.cli("endpoints", "drain", "hsm-a", "--yes")
         assert verify("C_GenerateKey busy once") == {"SIGNATURE_INVALID"}
 
 

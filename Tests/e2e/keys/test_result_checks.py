@@ -287,7 +287,7 @@ def test_enabling_waits_for_a_test_that_outlasts_a_request(cluster):
 
 
 def test_known_answers_decide_between_two_hsms(cluster, cms):
-    cluster.cli("endpoints", "drain", HEALTHY[1])
+    cluster.cli("endpoints", "drain", HEALTHY[1], "--yes")
     wait_for("the drain", lambda: not cluster.endpoint(HEALTHY[1])["inService"])
 
     def succeeds():

@@ -41,7 +41,7 @@ def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absen
         key = create(session)
         cluster.order("hsm-b", "operations 0x30")
         if absence == "drained":
-            cluster.cli("endpoints", "drain", "hsm-b")
+            cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         for serial in (os.urandom(16) for _ in range(20)):
             assert use(session, key, serial) == software_encrypt(VALUE, serial)
         cluster.order("hsm-a", f"{function} corrupt")
@@ -59,7 +59,7 @@ def test_the_last_hsm_gives_no_wrong_result_when_it_turns_corrupt(cluster, absen
 def test_the_api_proves_each_result_and_does_not_blame_the_request(cluster, path, fault):
     with cluster.application() as session:
         create(session)
-    cluster.cli("endpoints", "drain", "hsm-b")
+    cluster.cli("endpoints", "drain", "hsm-b", "--yes")
     assert cluster.call(path, API_CALLS[path])[0] == 200
     cluster.order("hsm-b", "operations 0x30")
     cluster.order("hsm-a", fault)
@@ -111,7 +111,7 @@ def test_a_result_is_withheld_if_its_token_host_is_lost_during_the_proof(cluster
 def test_a_full_or_distant_hsm_serves_alone(cluster, rule):
     with cluster.application() as session:
         key = create(session)
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         # After this, the proofs derive too.
         assert session.derive(key) == software_encrypt(VALUE)
         cluster.order("hsm-a", rule)
@@ -123,7 +123,7 @@ def test_an_open_stream_ends_when_its_hsm_turns_corrupt(cluster, case):
     with cluster.application() as session:
         key = create(session)
         if case != "second-lost":
-            cluster.cli("endpoints", "drain", "hsm-b")
+            cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         session("C_EncryptInit", Mechanism("AES_ECB"), key)
         for _ in range(3):
             assert session("C_EncryptUpdate", BLOCK, Buffer(16)) == software_encrypt(VALUE)
@@ -160,7 +160,7 @@ def test_invalid_input_costs_no_proof_of_its_own_while_two_hsms_agree(cluster):
 def test_a_multi_part_mac_is_proved_for_its_result_only(cluster):
     with cluster.application() as session:
         key = create(session)
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         before = cluster.calls("hsm-a").count("C_EncryptInit")
         session("C_SignInit", Mechanism("AES_CMAC"), key)
         for _ in range(100):
@@ -246,7 +246,7 @@ def test_every_item_of_a_batch_reaches_the_last_working_hsm(cluster):
 def test_a_saturated_last_hsm_is_still_proved(cluster):
     with cluster.application() as session:
         key = create(session)
-        cluster.cli("endpoints", "drain", "hsm-b")
+        cluster.cli("endpoints", "drain", "hsm-b", "--yes")
         cluster.order("hsm-a", "latency 200")
         assert {use(key) for use in [session.encrypt, session.derive] * 3} == {software_encrypt(VALUE)}
         cluster.order("hsm-a", "latency 200", "results corrupt")

@@ -211,6 +211,8 @@ REQUESTS_WITHOUT_RULE = {
     "reads or annotates the catalog": "listKeyStores listMasterKeys activateMasterKey commentMasterKey listKeys "
     "findKey getRecovery listKeyStates",
     "lists objects of other programs": "listTokenObjects discoverMasterKeys",
+    "migrates a token; see Tests/e2e/migration": "surveyToken compareObject beginAdoption beginHandOver "
+    "handOverObject finishHandOver",
     "changes a key's state; see recovery/test_lifecycle.py": "changeKeyState restoreKey recoverKeys",
     "keeps card records, and computes nothing": "abandonUpdate resetCard reportCard tryAgain issueTicket "
     "recordAlgorithm getTicketCard listCampaigns startCampaign cancelCampaign listCredentialTypes "

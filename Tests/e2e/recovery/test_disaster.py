@@ -71,7 +71,7 @@ def test_a_backup_restores_onto_nss_and_opencryptoki(cluster):
     refill(cluster, HSMS[:2], shares)
     assert all(key["sources"] == HSMS[:2] for key in key_states(cluster).values()), key_states(cluster)
     for name in HSMS[:2]:
-        cluster.json("endpoints", "drain", name)
+        cluster.json("endpoints", "drain", name, "--yes")
         assert results(cluster) == expected, f"without {name}"
         cluster.json("endpoints", "enable", name)
         await_endpoints(cluster, "in service", [name])

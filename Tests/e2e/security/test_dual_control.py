@@ -208,7 +208,7 @@ def test_draining_the_last_hsm_needs_confirmation(cluster):
         "three endpoints in service", lambda: sum(each["inService"] for each in cluster.json("endpoints", "list")) == 3
     )
     for name in ("hsm-a", "hsm-b"):
-        cluster.cli("endpoints", "drain", name)
+        cluster.cli("endpoints", "drain", name, "--yes")
     assert cluster.call("/v1/endpoints/hsm-c/drain", {})[1]["code"] == "confirmation-needed"
     assert "--yes" in cluster.cli("endpoints", "drain", "hsm-c", ok=False).text
     assert cluster.json("endpoints", "drain", "hsm-c", "--yes")["state"] == "drained"

@@ -193,4 +193,4 @@ def test_adoption_beside_a_different_key_is_not_left_to_time_out(cluster):
         with direct(cluster, name) as token:
             token.create(LABEL, **TRIPLE_DES, VALUE=value, DERIVE=True, EXTRACTABLE=False)
     status, text = attempt(cluster, "master-keys", "adopt", LABEL, "--endpoint=hsm-a", "--check-value=4EBA73", "--yes")
-    assert status != 0 and "is another key" in text and "the HSMs have refused the key" in text
+    assert status != 0 and "is another key" in text and "hsm-policy" in text

@@ -122,7 +122,7 @@ def test_removal_names_the_keys_whose_padding_it_changes(cluster):
         before = [*map(wrap, keys)]
         assert [name for name in ("hsm-a", "hsm-b", "nss") if "removalWarning" in cluster.endpoint(name)] == ["hsm-a"]
         warning = "Without hsm-a, CKM_AES_KEY_WRAP_PAD may pad keys differently under 'moved' in partition default."
-        assert warning in cluster.cli("endpoints", "drain", "hsm-a").stderr
+        assert warning in cluster.cli("endpoints", "drain", "hsm-a", "--yes").stderr
         assert warning in cluster.json("endpoints", "remove", "hsm-a", "--yes")["removalWarning"]
         assert [wrap(key) == wrapped for key, wrapped in zip(keys, before, strict=True)] == [True, False]
         cluster.json("endpoints", "enable", "hsm-a")

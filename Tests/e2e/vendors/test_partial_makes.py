@@ -63,7 +63,7 @@ def test_status_names_the_only_hsm_that_derives(cluster):
     cluster.json("master-keys", "generate", "--type=aes256", "--yes")
     assert "losing hsm-a would stop calls with master-aes256 keys" in answer("nextFailure")
     assert "However" not in answer("useKeys")
-    cluster.json("endpoints", "drain", "hsm-a")
+    cluster.json("endpoints", "drain", "hsm-a", "--yes")
     wait_for("the exception", lambda: "derive with CKM_AES_ECB_ENCRYPT_DATA" in answer("useKeys"))
 
 

@@ -276,7 +276,7 @@ def test_pin_rotation_fails_no_call(cluster, name):
         load = pool.submit(work)
         try:
             if has_other:
-                cluster.json("endpoints", "drain", name)
+                cluster.json("endpoints", "drain", name, "--yes")
             change_pin(cluster, name)
             cluster.pin_file(name).write_text("another-pin")
             for node in (1, 2, 3):

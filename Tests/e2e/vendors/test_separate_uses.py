@@ -45,7 +45,7 @@ def test_third_hsm_changes_no_default_and_is_said_not_to_hold_such_keys(cluster)
     assert not cluster.endpoint_status("hsm-c").get("missingKeys")
     exception = "Too few working HSMs accept secret keys that both wrap and decrypt"
     assert exception not in cluster.status()["availability"]["createKeys"]["detail"]
-    cluster.json("endpoints", "drain", "hsm-b")
+    cluster.json("endpoints", "drain", "hsm-b", "--yes")
     assert exception in cluster.status()["availability"]["createKeys"]["detail"]
 
 

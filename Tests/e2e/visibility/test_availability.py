@@ -83,7 +83,7 @@ def test_failed_generations_make_key_creation_unknown(cluster):
 
 def test_the_metric_counts_conditions_by_severity(cluster):
     for name in ("hsm-b", "hsm-c"):
-        cluster.json("endpoints", "drain", name)
+        cluster.json("endpoints", "drain", name, "--yes")
     series = 'hsmcluster_conditions{code="endpoint-drained",severity="%s"}'
     wait_for(
         "both severities", lambda: [scrape(cluster, 1).get(series % one) for one in ("critical", "info")] == [1, 1]

@@ -212,7 +212,7 @@ extension Library {
         {
             kept = kept.changed(by: [WireAttribute(CKA.VALUE_LEN, bytes: ulongBytes(UInt64(length)))])
         }
-        if rights.number(CKA_CLASS) == CKO.DATA {
+        if !isSecret {
             kept += try read([CKA.PRIVATE])
             try Self.checkPrivacy(ofCopy: template, wasPrivate: kept.isPrivate())
         }

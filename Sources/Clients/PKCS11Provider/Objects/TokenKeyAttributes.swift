@@ -80,6 +80,7 @@ extension Directory.Key {
             return .value([])
         case CKA.UNWRAP_TEMPLATE where livesOnTokens:
             return .value(attributes.first { $0.type == CKA.listedUnwrapTemplate }?.value ?? [])
+        case CKA.ALLOWED_MECHANISMS where isKey: return .value([])
         case CKA.KEY_GEN_MECHANISM: return isKey ? .value(ulongBytes(.max)) : .missing
         case CKA.SEED where keyType != CKK.ML_DSA: return .missing
         case _ where ApplicationKey.Kind.secretComponents.contains(type):

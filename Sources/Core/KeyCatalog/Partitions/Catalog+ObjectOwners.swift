@@ -82,7 +82,7 @@ extension Catalog {
     func assign(_ key: inout ManagedKey, to owner: ObjectOwner?) {
         key.owner = owner
         // The cluster has no trusted wrapping keys.
-        guard owner != nil, partitions[key.partition]?.allowsExport == true, !key.isSingleReplica,
+        guard owner != nil, partitions[key.partition]?.allowsExport == true, !key.isUnexportable,
             let template = key.application?.template, template.flag(CKA.EXTRACTABLE),
             !template.flag(CKA.WRAP_WITH_TRUSTED)
         else { return }

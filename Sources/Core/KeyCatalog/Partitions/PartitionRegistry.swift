@@ -56,4 +56,9 @@ package struct KeyUseCount: Hashable, Sendable, Codable {
 extension ManagedKey {
     package var partition: SlotNumber { owner?.partition ?? Partition.defaultSlot }
     package var isSingleReplica: Bool { application?.isSingleReplica == true }
+
+    /// Whether applications may wrap it now.
+    package func isExportable(in registry: PartitionRegistry) -> Bool {
+        application?.isExportable == true && keyState == .active && registry[partition]?.allowsExport == true
+    }
 }

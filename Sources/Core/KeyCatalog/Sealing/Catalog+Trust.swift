@@ -62,7 +62,7 @@ extension Catalog {
         return .hsm(.sealing(pinned.map { .survey(fingerprint: $0.fingerprint) } ?? .prepare))
     }
 
-    func trusts(_ source: EndpointName, _ target: EndpointName) -> Bool {
+    package func trusts(_ source: EndpointName, _ target: EndpointName) -> Bool {
         guard let key = sealedDestination(on: target) else { return false }
         return endpoints[source]?.sealing?.trusted.contains(key.fingerprint) == true
     }

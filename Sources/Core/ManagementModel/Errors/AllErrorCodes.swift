@@ -32,6 +32,7 @@ extension ManagementError.Code {
         .foreignKeyUnknown,
         .generationFailed,
         .generationPending,
+        .handOverRefused,
         .hsmPolicy,
         .importNotAllowed,
         .internalError,

@@ -3,7 +3,8 @@
 extension ManagementError.Code {
     package static let confirmationNeeded = Self(
         "confirmation-needed", status: 409, topic: .endpoints, title: "Confirmation is required",
-        meaning: "This is the last HSM in service. Confirm with `--yes` or `?confirm=true`.",
+        meaning:
+            "The HSM is the last one in service, or has a key's last working replica. Confirm with `--yes` or `?confirm=true`.",
         whatToDo: "Repeat the command with --yes, or the request with ?confirm=true.")
 
     package static let derivationFailed = Self(
@@ -19,7 +20,8 @@ extension ManagementError.Code {
     package static let endpointNeeded = Self(
         "endpoint-needed", status: 409, topic: .endpoints, title: "Keys depend on the endpoint",
         meaning: "Keys depend on this endpoint's replicas. Bring back a failed HSM, or add another.",
-        whatToDo: "Bring back or remove any failed HSM, or add another and wait until it has the keys.")
+        whatToDo: "Bring back or remove any failed HSM, or add another and wait until it has the keys. "
+            + "A key that no HSM can export must be copied there with the vendor's tools.")
 
     package static let endpointFaulty = Self(
         "endpoint-faulty", status: 409, topic: .endpoints, title: "The HSM has not passed its test",
@@ -46,6 +48,11 @@ extension ManagementError.Code {
         "endpoint-withdrawn", status: 409, topic: .endpoints, title: "The endpoint was drained or removed",
         meaning: "The endpoint is drained or removed.",
         whatToDo: "Run 'hsmcluster endpoints enable NAME' first.")
+
+    package static let handOverRefused = Self(
+        "hand-over-refused", status: 409, topic: .endpoints, title: "The token cannot be handed over",
+        meaning: "The application would find wrong, ambiguous or foreign objects on the token.",
+        whatToDo: "See 'hsmcluster endpoints hand-over NAME --dry-run', or hand over to an empty token.")
 
     package static let hsmPolicy = Self(
         "hsm-policy", status: 409, topic: .endpoints, title: "An HSM's policy does not allow this",

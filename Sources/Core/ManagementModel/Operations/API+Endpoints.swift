@@ -54,7 +54,7 @@ extension API {
         (name: EndpointName, isConfirmed: Bool), NoBody, EndpointStatus
     >(
         "drainEndpoint", .post, "/v1/endpoints/{name}/drain", .drainedEndpoint, for: .administrator,
-        "Drain an endpoint", errors: [.endpointUnknown])
+        "Drain an endpoint", errors: [.endpointUnknown, .confirmationNeeded])
 
     package static let enableEndpoint = ManagementOperation<EndpointName, NoBody, EndpointStatus>(
         "enableEndpoint", .post, "/v1/endpoints/{name}/enable", .endpoint(example: "hsm-d"),
@@ -82,9 +82,10 @@ extension API {
 
     package static let adoptObject = ManagementOperation<EndpointName, AdoptObject, TokenObject>(
         "adoptObject", .post, "/v1/endpoints/{name}/adopt", .endpoint(example: "hsm-a"), for: .custodian,
-        "Adopt another application's key or certificate", options: [.longRunning, .importsKeys],
+        "Adopt an object of another application", options: [.longRunning, .importsKeys],
         errors: [
             .endpointUnknown, .foreignKeyUnknown, .hsmPolicy, .importNotAllowed, .keyAmbiguous, .keyState,
+            .partitionUnknown,
         ],
         examples: [#"{"type": "private-key", "label": "TLS server", "id": "01"}"#])
 

@@ -2,7 +2,8 @@
 
 package enum API {
     package static let groups = [
-        status, nodes, endpoints, mechanisms, masterKeys, cryptography, partitions, recovery, sealing, cards,
+        status, nodes, endpoints, migration, mechanisms, masterKeys, cryptography, partitions, recovery,
+        sealing, cards,
         cardUpdates, accounts, controls, ceremonies,
     ]
 

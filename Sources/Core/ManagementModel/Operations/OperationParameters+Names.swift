@@ -121,7 +121,9 @@ extension OperationParameters where Value == (name: EndpointName, keyTypes: [Str
 extension OperationParameters where Value == (name: EndpointName, isConfirmed: Bool) {
     static var drainedEndpoint: Self {
         let endpoint = OperationParameters<EndpointName>.endpoint(example: "hsm-d")
-        let confirm = ParameterDescription("confirm", .boolean, "Required for the last HSM in service.")
+        let confirm = ParameterDescription(
+            "confirm", .boolean,
+            "Required for the last HSM in service, and for the last working replica of a key.")
         return Self(endpoint.descriptions + [confirm]) {
             (try endpoint.read($0), $0["confirm"] == "true")
         } write: {

@@ -6,6 +6,8 @@ import ClusterModel
 struct EndpointCare: Sendable {
     /// The latest scan.
     var scan: Scan?
+    /// The keys of other applications, as of the latest scan that has asked for them.
+    var nativeKeys: (names: Set<ForeignObject>, digest: UInt64) = ([], 0)
     var isBeingScanned = false
     /// When it may be scanned again.
     var scanRetryAt: Instant?

@@ -106,7 +106,8 @@ extension KeyCustody {
         guard key.adopted != nil, key.sources.isEmpty || copy?.failure?.failure.isPolicyRefusal == true else {
             return false
         }
-        return endpoints[name]?.scan.map { $0.askedAt >= work.takenUpAt } == true
+        // The copies of an application's key were looked for before its adoption began.
+        return (key.application != nil || endpoints[name]?.scan.map { $0.askedAt >= work.takenUpAt } == true)
             && standingOriginal(of: key, on: name) == nil
     }
 
@@ -118,7 +119,9 @@ extension KeyCustody {
             return false
         }
         return verifiedPath(of: key, besides: name) != nil
-            || key.sources.isEmpty && package(of: key, for: name) != nil && copy?.wasTried != true
+            || key.sources.isEmpty && copy?.wasTried != true
+                && (package(of: key, for: name) != nil
+                    || key.isUnexportable && standingOriginal(of: key, on: name) != nil)
     }
 
     private func hasSource(_ key: ManagedKey) -> Bool {
@@ -204,7 +207,8 @@ extension KeyCustody {
         }
         if giveUpIfLate(key, work) { return }
         if key.adopted != nil {
-            for name in unsearchedEndpoints(for: [], since: work.takenUpAt) where known.isReachable(name) {
+            for name in unsearchedEndpoints(for: [], since: work.takenUpAt)
+            where key.application == nil && known.isReachable(name) {
                 startScan(name)
             }
         } else if key.sealed == nil, key.importedCheckValue == nil, verified == [generated.endpoint],

@@ -15,6 +15,7 @@ extension KeyCustody {
             parameters: resolved(request.parameters), createdAt: asking.askedAt,
             highestLabelSeen: 0,
             ambiguousLabel: nil, numbering: catalog.counters.numbering)
+        intent.template = request.template
         // A key that an application has in the cluster keeps its name and what it may do.
         if let identity = KeyIdentity(bytes: request.source.object.identity),
             let key = catalog.keys[identity.operation], let application = key.application

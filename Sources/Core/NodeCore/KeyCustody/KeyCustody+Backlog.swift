@@ -10,6 +10,8 @@ struct CopyBacklog: Sendable {
     static let toleratedFailures = 8
 
     var queue: ArraySlice<OperationID> = []
+    /// The unexportable keys that the endpoint may have under their original names.
+    var vendorCopies: ArraySlice<OperationID> = []
     /// When the missing keys may be listed again. The delay grows with the cost of listing them.
     var listAt: Instant?
     var failuresInARow = 0
@@ -30,6 +32,12 @@ extension KeyCustody {
         }
         while hasRoomForCopy(on: target), let operation = backlog.queue.popFirst() {
             guard let key = catalog.keys[operation], key.state == .usable, catalog.lacks(key, on: target)
+            else { continue }
+            startCopy(key, to: target)
+        }
+        while hasRoomForCopy(on: target), let operation = backlog.vendorCopies.popFirst() {
+            guard let key = catalog.keys[operation], key.state == .usable,
+                catalog.awaitsValue(of: key, on: target)
             else { continue }
             startCopy(key, to: target)
         }

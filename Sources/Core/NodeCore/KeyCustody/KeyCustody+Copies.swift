@@ -127,28 +127,16 @@ extension KeyCustody {
     ) -> EndpointRequest {
         let isOccupied =
             key.replicas[copyKey.endpoint]?.isDamaged == true || copies[copyKey]?.wrongKeys ?? 0 > 0
+        let replica = catalog.newReplica(
+            of: key, generated.identity, on: copyKey.endpoint, isExtractable: isExtractable)
         return isOccupied && !hasOlderMembers
-            ? key.repairing(generated, with: wrapped, isExtractable: isExtractable)
-            : key.importing(generated.identity, wrapped, isExtractable: isExtractable)
+            ? key.repairing(replica, generated, with: wrapped) : .importKey(replica, wrapped)
     }
 
     /// Another path to the target's store on which the key is verified; a reachable one if possible.
     func verifiedPath(of key: ManagedKey, besides target: EndpointName) -> EndpointName? {
         let paths = catalog.otherPaths(of: target).filter { key.replicas[$0]?.isVerified == true }
         return paths.first(where: known.isReachable) ?? paths.first
-    }
-
-    /// An adopted key that may not leave its token may have been put on others by their vendor: the object there that
-    /// bears the same label. Whether it is the same key is for its proof to say.
-    func standingOriginal(of key: ManagedKey, on target: EndpointName) -> ForeignKey? {
-        guard let adopted = key.adopted else { return nil }
-        // Scans do not list the keys of other applications.
-        if key.application != nil { return adopted.endpoint == target ? adopted.object : nil }
-        let found = endpoints[target]?.scan?.objects.first { object in
-            DecoratedLabel.plain(object.label) == key.label
-                && KeyIdentity(bytes: object.identity).map { catalog.keys[$0.operation] == nil } ?? true
-        }
-        return found.map { ForeignKey(label: $0.label, identity: $0.identity) }
     }
 
     /// Nothing is left to copy from, because tokens that show objects late let too many replicas be taken from
@@ -168,12 +156,12 @@ extension KeyCustody {
         copies[copyKey] = copy
     }
 
-    /// No key is ever copied to a token that keeps its keys, but its vendor may have put one there. It only has to
-    /// prove itself.
+    /// The cluster copies no key that is unexportable, and none to a token that keeps its keys, but the vendor's tools
+    /// may have. Such a copy only has to prove itself.
     mutating func adoptVendorsCopy(_ identity: KeyIdentity, on name: EndpointName) {
         guard let key = catalog.keys[identity.operation], let generated = key.generated,
             generated.identity == identity, key.replicas[name]?.isVerified != true,
-            !catalog.isOrphan(identity)
+            !catalog.isOrphan(identity), catalog.takesReplicas(name)
         else { return }
         let copyKey = CopyKey(operation: key.operation, endpoint: name)
         let copy = copies[copyKey] ?? Copy()
@@ -220,9 +208,8 @@ extension KeyCustody {
                 &copy, copyKey,
                 EndpointFailure(.keyMismatch, detail: "the copy on \(copyKey.endpoint) is not the same key"))
             guard copy.isExpendable, !hasOlderMembers else { break }
-            call(
-                copyKey.endpoint, key.repairing(generated, with: nil, isExtractable: false),
-                for: .copy(copyKey))
+            let replica = key.specification(generated.identity, isExtractable: false)
+            call(copyKey.endpoint, key.repairing(replica, generated, with: nil), for: .copy(copyKey))
             copy.stage = .discarding
         // If this has failed, the next attempt replaces the object.
         case (.discarding, _): copy.stage = .idle
@@ -279,7 +266,10 @@ extension KeyCustody {
             }
             return
         }
-        noteCopy(to: copyKey.endpoint, problem: "\(name): \(failure.detail)")
+        // An object that only has the name of an unexportable key is no missing replica.
+        if !key.isUnexportable || catalog.lacks(key, on: copyKey.endpoint) {
+            noteCopy(to: copyKey.endpoint, problem: "\(name): \(failure.detail)")
+        }
         guard copy.failure?.count == 1 else { return }
         notice(
             .warning,

@@ -10,6 +10,7 @@ extension KeyCustody {
     mutating func startImport(_ request: ClientRequest.ImportKey, _ asking: Asking) {
         if let key = catalog.keyAwaitingImport(request.algorithm, checkValue: request.keyCheckValue) {
             imports[ImportID(key)] = HeldImport(request: request, arrivedAt: moment.now)
+            for name in catalog.presentEndpoints where key.isUnexportable { findVendorCopies(on: name) }
             return awaitKey(key, for: asking.ticket)
         }
         guard hold(request, for: asking.ticket) else { return }
@@ -76,7 +77,7 @@ extension KeyCustody {
     /// Whether an endpoint lacks a key that it can get only from the import.
     func needsPackages(_ key: ManagedKey) -> Bool {
         key.state == .usable && key.sources.isEmpty
-            && catalog.presentEndpoints.contains { catalog.lacks(key, on: $0) }
+            && catalog.presentEndpoints.contains { catalog.awaitsValue(of: key, on: $0) }
     }
 
     /// The key of an import for this endpoint; nil when there is none.
@@ -95,14 +96,12 @@ extension KeyCustody {
     /// What makes the key on an endpoint: its generation, its import, or a copy of what stands there.
     func making(_ key: ManagedKey, _ attempt: ManagedKey.Attempt) -> EndpointRequest? {
         if let adopted = key.adopted { return key.adopting(attempt.identity, adopted.object) }
-        guard key.importedCheckValue != nil else {
-            // Where no key leaves the token, nothing may be said to.
-            return key.generation(
-                attempt.identity, isExtractable: catalog.canBeSource(key, on: attempt.endpoint))
-        }
-        return package(of: key, for: attempt.endpoint).map {
-            key.importing(attempt.identity, $0, isExtractable: catalog.canBeSource(key, on: attempt.endpoint))
-        }
+        // Where no key leaves the token, nothing may be said to.
+        let replica = catalog.newReplica(
+            of: key, attempt.identity, on: attempt.endpoint,
+            isExtractable: catalog.canBeSource(key, on: attempt.endpoint))
+        guard key.importedCheckValue != nil else { return .generate(replica) }
+        return package(of: key, for: attempt.endpoint).map { .importKey(replica, $0) }
     }
 
     /// False when the key is an import and has another check value than announced, or another probe in its absence.

@@ -32,7 +32,7 @@ extension KeyCustody {
             answer(asking.ticket, .refused(.catalog(refusal)))
         case .create, .change, .destroy, .keep:
             var order = objectOrder(requestID, asking)
-            order.version = request.createdKind?.commandVersion
+            order.version = request.commandVersion
             submit(.object(request, order), for: asking.ticket)
         }
     }

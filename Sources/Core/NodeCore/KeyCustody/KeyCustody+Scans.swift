@@ -29,6 +29,7 @@ extension KeyCustody {
         }
         var query = InventoryQuery(revision: endpoint.scan?.revision)
         query.labels = wantedLabels()
+        query.nativeKeysDigest = nativeKeysDigest(of: name)
         let unanswered = catalog.pendingKeys.filter {
             $0.generated == nil && works[$0.operation]?.isCalling != true
         }
@@ -83,6 +84,7 @@ extension KeyCustody {
         if scan.isComplete { care.searches = [:] }
         (care.scan, care.scanRetryAt, care.scanFailures) = (scan, nil, 0)
         endpoints[name] = care
+        if case .success(.hsm(.inventory(let update))) = result { noteNativeKeys(in: update, on: name) }
         for identity in vanished.compactMap({ KeyIdentity(bytes: $0.identity) })
         where catalog.isReplica(identity, on: name) {
             search(for: identity, on: name, isUrgent: catalog.keys[identity.operation]?.application == nil)
@@ -92,6 +94,7 @@ extension KeyCustody {
         let objects = scan.objects
         reconcile(name, askedAt, objects)
         checkLabelConflicts(on: name)
+        findVendorCopies(on: name)
         if catalog.endpoints[name]?.serialNumber == known.reachableToken(at: name)?.serialNumber {
             noticeDuplicates(name, askedAt, objects)
         }
@@ -106,7 +109,11 @@ extension KeyCustody {
         let found = Dictionary(own.map { ($0, $1.isExtractable) }) { $0 && $1 }
         endpoints[name]?.extractability = found
         for (identity, object) in own {
-            if takesNoCopies { adoptVendorsCopy(identity, on: name) }
+            if takesNoCopies
+                || catalog.keys[identity.operation].map({ $0.isUnexportable && $0.state == .usable }) == true
+            {
+                adoptVendorsCopy(identity, on: name)
+            }
             guard catalog.isOrphan(identity), !settings.planted("orphans-ignored") else { continue }
             let rowKey = Orphan.rowKey(name, identity)
             // A scan that was asked for before the destruction was called shows the past.

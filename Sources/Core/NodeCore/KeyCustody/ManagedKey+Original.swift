@@ -11,7 +11,8 @@ extension ManagedKey {
         return .hsm(
             .describeForeign(
                 foreignObject(named: original), challenge: challenge,
-                chosenProof: application.chosenProof))
+                chosenProof: application.chosenProof,
+                options: DescriptionOptions(proofMechanism: application.proofMechanism)))
     }
 
     /// Nil if the reply does not identify the key, as for a master key whose check value the HSM cannot compute.

@@ -4,25 +4,23 @@ import KeyCatalog
 // The endpoint requests that create, copy and verify the replicas of a key.
 
 extension ManagedKey {
-    package func specification(_ identity: KeyIdentity, isExtractable: Bool = true) -> ReplicaSpecification {
+    package func specification(_ identity: KeyIdentity, isExtractable: Bool = true, isRenamable: Bool? = nil)
+        -> ReplicaSpecification
+    {
         let isSealed = sealing.map { _ in true }
         switch kind {
         case .master(_, let algorithm, let usage):
             var replica = KeySpecification(
                 identity: identity.bytes, label: label, algorithm: algorithm, usage: usage,
                 isExtractable: isExtractable)
-            replica.isSealed = isSealed
+            (replica.isSealed, replica.isRenamable) = (isSealed, isRenamable)
             return .master(replica)
         case .application(let key):
             var replica = ObjectSpecification(
                 identity: identity.bytes, label: label, key: key.forReplicas, isExtractable: isExtractable)
-            replica.isSealed = isSealed
+            (replica.isSealed, replica.isRenamable) = (isSealed, isRenamable)
             return .application(replica)
         }
-    }
-
-    func generation(_ identity: KeyIdentity, isExtractable: Bool) -> EndpointRequest {
-        .generate(specification(identity, isExtractable: isExtractable))
     }
 
     package func proving(_ identity: KeyIdentity) -> EndpointRequest {
@@ -69,18 +67,27 @@ extension ManagedKey {
         }
     }
 
-    func export(_ identity: KeyIdentity, to destination: TransportPublicKey) -> EndpointRequest {
+    package func export(_ identity: KeyIdentity, to destination: TransportPublicKey) -> EndpointRequest {
         .exportKey(specification(identity).reference, destination: destination)
     }
 
-    package func repairing(_ generated: Generated, with wrapped: WrappedKey?, isExtractable: Bool)
+    package func repairing(_ replica: ReplicaSpecification, _ generated: Generated, with wrapped: WrappedKey?)
         -> EndpointRequest
     {
-        let replica = specification(generated.identity, isExtractable: isExtractable)
-        return .hsm(.repairReplica(replica, wrapped, challenge: challenge, proof: generated.proof))
+        .hsm(.repairReplica(replica, wrapped, challenge: challenge, proof: generated.proof))
     }
+}
 
-    func importing(_ identity: KeyIdentity, _ wrapped: WrappedKey, isExtractable: Bool) -> EndpointRequest {
-        .importKey(specification(identity, isExtractable: isExtractable), wrapped)
+extension Catalog {
+    /// A replica that is to be created. One that can never be exported stays modifiable, unless its application has
+    /// forbidden that, because a hand-over can then only copy it under its own label and CKA_ID.
+    package func newReplica(
+        of key: ManagedKey, _ identity: KeyIdentity, on name: EndpointName, isExtractable: Bool
+    ) -> ReplicaSpecification {
+        let template: [ObjectAttribute]? = key.isInternal ? nil : key.application?.template ?? key.template
+        let isRenamable: Bool =
+            template != nil && template?.value(CKA.MODIFIABLE) != [0] && !canBeSource(key, on: name)
+        return key.specification(
+            identity, isExtractable: isExtractable, isRenamable: isRenamable ? true : nil)
     }
 }

@@ -8,14 +8,48 @@ import OperationWire
 extension Catalog {
     /// Why this node does not execute a request; nil if it does.
     /// - Parameter isCurrent: False if the catalog may lack recent keys, which must still be replicated.
-    package func objection(to request: EndpointRequest, isFromPeer: Bool, isCurrent: Bool) -> String? {
-        switch denial(of: request, isFromPeer: isFromPeer) {
+    package func objection(
+        to request: EndpointRequest, at endpoint: EndpointName? = nil, isFromPeer: Bool, isCurrent: Bool
+    ) -> String? {
+        if case .hsm(.native(let native)) = request.unguarded,
+            let objection = objection(to: native, at: endpoint)
+        {
+            return objection
+        }
+        return switch denial(of: request, isFromPeer: isFromPeer) {
         case nil: isFromPeer ? objection(toRelayed: request, isCurrent: isCurrent) : nil
         case .requiresKind(.audit): "the key is not the audit key"
         case .requiresKind(.master): "the key is not a master key"
         case .requiresKind(.factory): "the key is not a factory key"
         case .state(let state): "the key is \(state.rawValue)"
         default: "the key's rules do not permit this use"
+        }
+    }
+
+    /// A native key is beyond the cluster's rules, so only an approved hand-over may create one.
+    private func objection(to request: NativeRequest, at endpoint: EndpointName?) -> String? {
+        let handOver: HandOver? = endpoint.flatMap { endpoints[$0]?.handOver }
+        let unapproved: String = "no hand-over of this endpoint is at this step"
+        switch request {
+        case .list, .read: return nil
+        case .sealData(_, let key, _), .openData(_, let key, _):
+            return storageKey?.generated?.identity.bytes == key ? nil : "the key is not the storage key"
+        case .eraseHelpers: return handOver?.isErasing == true ? nil : unapproved
+        case .create(let object, let source, _):
+            guard let handOver, !handOver.isErasing else { return unapproved }
+            guard let source else { return nil }
+            guard let key = owner(ofReplica: source.replica.identity), key.partition == handOver.partition,
+                key.canBeHandedOver, key.generated?.proof == source.proof.proof,
+                source.wrapped?.foreignKeyLabel == nil
+            else { return "the hand-over does not include this key" }
+            let granted: [ObjectAttribute] = key.requestedAttributes
+            let isWider: Bool =
+                (CKA.ENCRYPT...CKA.DERIVE).contains {
+                    object.attributes.flag($0) && !(granted.flag($0) && key.permits($0))
+                }
+                || object.attributes.value(CKA.EXTRACTABLE) != [0] && !key.isExportable(in: partitions)
+                || key.sealing != nil && !source.replica.isSealed
+            return isWider ? "the key would be less protected than in the cluster" : nil
         }
     }
 

@@ -63,13 +63,6 @@ extension ManagedKey {
             kind, requestedAttributes, partition: partition, state: keyState, isUsable: state == .usable)
     }
 
-    /// The template that the key was created with, or the equivalent of its uses if it had none.
-    package var requestedAttributes: [ObjectAttribute] {
-        application?.effectiveTemplate ?? template
-            ?? KeyUsage.attributes.filter { master?.usage.contains($0.use) == true }
-            .flatMap { $0.types.map { ObjectAttribute($0, true) } }
-    }
-
     /// Whether its replicas have this label, or the object that it was adopted from, which has the same value.
     fileprivate func isStored(as name: String) -> Bool {
         if label == name { return state == .usable || state == .pending || isDestroyed || isQuarantined }
@@ -105,7 +98,7 @@ extension EndpointRequest {
         case .generate, .exportKey, .verify, .restrict, .destroy, .removeDuplicates, .examine, .adoptKey,
             .packageObject, .packageForgotten, .vault(.generate), .vault(.package), .vault(.verify),
             .vault(.reseal), .hsm(.describeForeign), .hsm(.adoptObject), .hsm(.repairReplica(_, nil, _, _)),
-            .hsm(.sealing), .hsm(.alternativeProofs), .hsm(.checkReplica):
+            .hsm(.sealing), .hsm(.alternativeProofs), .hsm(.checkReplica), .hsm(.native):
             return []
         // These name no stored key.
         case .inspect, .logIn, .forgetRejectedPIN, .scan, .transportKey, .combine, .claim,

@@ -32,15 +32,12 @@ final class ClusterEndpoints: ServicePart {
         service.handle(API.qualifyEndpoint) { [self] in
             try await qualifyEndpoint($0.parameters.name, keyTypes: $0.parameters.keyTypes, requestID: $0.id)
         }
-        service.handle(API.listTokenObjects) { [self] in try await tokenObjects($0.parameters) }
-        service.handle(API.adoptObject) { [self] in
-            try await adoptObject($0.parameters, $0.body, requestID: $0.id)
-        }
+        ClusterMigration(self).register(in: &service)
         service.handle(API.listConnectionTemplates) { [self] _ in await connectionTemplates() }
         service.handle(API.scanModule) { [self] in try await scanModule($0.body) }
         service.handle(API.shareEndpoint) { [self] in try await share($0.parameters, $0.body, $0.id) }
         service.handle(API.drainEndpoint) { [self] in
-            try await done(.drainEndpoint($0.parameters.name), to: $0.parameters.name, $0.id)
+            try await drain($0.parameters.name, isConfirmed: $0.parameters.isConfirmed, $0.id)
         }
         service.handle(API.enableEndpoint) { [self] in try await enable($0.parameters, $0.id) }
         service.handle(API.removeEndpoint) { [self] in try await remove($0.parameters, $0.body, $0.id) }
@@ -65,6 +62,18 @@ final class ClusterEndpoints: ServicePart {
         try await checkNodes(of: request.definition, requestID)
         return try await done(
             .addEndpoint(request.name, request.definition, requestID: requestID), to: request.name, requestID)
+    }
+
+    private func drain(_ name: EndpointName, isConfirmed: Bool, _ requestID: RequestID)
+        async throws(ManagementError) -> EndpointStatus
+    {
+        if !isConfirmed {
+            try await readBarrier()
+            if let outage = await report().outage(byDraining: name) {
+                throw ManagementError(.confirmationNeeded, detail: outage)
+            }
+        }
+        return try await done(.drainEndpoint(name), to: name, requestID)
     }
 
     private func enable(_ name: EndpointName, _ requestID: RequestID) async throws(ManagementError)
@@ -131,7 +140,7 @@ final class ClusterEndpoints: ServicePart {
     }
 
     /// For the response to a change that is done, so it falls back on what this node knows.
-    private func status(of name: EndpointName) async -> EndpointStatus {
+    func status(of name: EndpointName) async -> EndpointStatus {
         let view = try? await catalogView()
         let report = await report()
         // The client's next call must be routed by the state that it is told here.

@@ -77,23 +77,6 @@ extension ClusterKeys {
         throw labelConflict(with: key, on: request.endpoint, checkValue: otherCheckValue, requestID)
     }
 
-    func labelConflict(
-        with key: ManagedKey, on name: EndpointName, checkValue: String, _ requestID: RequestID
-    )
-        -> ManagementError
-    {
-        ManagementError(
-            .labelTaken,
-            detail: """
-                \(key.label) has the check value \(key.generated?.proof.keyCheckValue ?? "(none)") in the cluster, \
-                but the key with this label on \(name) has \(checkValue).
-                """,
-            whatToDo: """
-                Keep both keys, because cards may depend on either. Give the key on \(name) an unused master key \
-                label with the vendor's tools, and adopt it under that label.
-                """, requestID: requestID)
-    }
-
     /// The catalog lists the replica as verified, so a copy of another key would be used without a proof.
     private func copyOriginal(
         _ original: ForeignKey, of key: ManagedKey, as identity: KeyIdentity, on name: EndpointName
@@ -128,5 +111,24 @@ extension ClusterKeys {
             return await call(endpoint.name, .importKey(replica, wrapped), within: DiscoveryLimits.call)
         }
         return result
+    }
+}
+
+extension ServicePart {
+    func labelConflict(
+        with key: ManagedKey, on name: EndpointName, checkValue: String, _ requestID: RequestID?
+    )
+        -> ManagementError
+    {
+        ManagementError(
+            .labelTaken,
+            detail: """
+                \(key.label) has the check value \(key.generated?.proof.keyCheckValue ?? "(none)") in the cluster, \
+                but the key with this label on \(name) has \(checkValue).
+                """,
+            whatToDo: """
+                Keep both keys, because cards may depend on either. Give the key on \(name) an unused master key \
+                label with the vendor's tools, and adopt it under that label.
+                """, requestID: requestID)
     }
 }

@@ -17,6 +17,21 @@ enum DiscoveryLimits {
     static let keys = 500
 }
 
+extension ServicePart {
+    /// Repeats a request that lists a whole token for as long as the token host is still reading it.
+    func list(
+        _ name: EndpointName, _ request: EndpointRequest, within patience: Duration = DiscoveryLimits.whole
+    ) async -> Result<EndpointReply, EndpointFailure> {
+        let end = ContinuousClock.now + patience
+        while true {
+            let result = await call(name, request, within: DiscoveryLimits.call)
+            guard case .failure(let failure) = result, failure.kind == .busy, ContinuousClock.now < end,
+                (try? await Task.sleep(for: .milliseconds(200))) != nil
+            else { return result }
+        }
+    }
+}
+
 extension ClusterKeys {
     /// Unwraps a key inside an HSM and imports it.
     package func importWrappedKey(
@@ -171,15 +186,19 @@ extension ClusterKeys {
         if let known = try await catalogView().keys.first(where: { $0.requestID == requestID }),
             let known = known.master, let adopted = known.adopted, adopted.endpoint == request.endpoint
         {
-            return try await finished(
-                .adoptKey(adoption(request, requestID, adopted.object, known.algorithm, known.usage)),
-                requestID)
+            var again = ClientRequest.AdoptKey(
+                requestID: requestID, algorithm: known.algorithm,
+                parameters: request.parameters.defaulting(to: known.usage), source: adopted,
+                keyCheckValue: request.checkValue)
+            again.template = known.template
+            return try await finished(.adoptKey(again), requestID)
         }
         let adopted = try await catalogView().keys.compactMap(\.master).first {
             $0.adopted != nil && $0.state == .usable && $0.label == DecoratedLabel.plain(request.label)
                 && $0.importedCheckValue == request.checkValue
         }
         if let adopted { return try await repairAdoption(of: adopted, request, requestID) }
+        try await prepareMigration()
         let object = try await foreignObject(request, requestID)
         let foreign = ForeignKey(label: object.label, identity: object.identity)
         let answer = await call(request.endpoint, .examine(foreign), within: DiscoveryLimits.call)
@@ -227,18 +246,21 @@ extension ClusterKeys {
                     "The token reports \(report.algorithm?.displayName ?? "nothing") as the key's algorithm.",
                 whatToDo: "Specify the key's algorithm.", requestID: requestID)
         }
-        return try await finished(
-            .adoptKey(adoption(request, requestID, foreign, algorithm, report.usage)), requestID)
-    }
-
-    private func adoption(
-        _ request: AdoptMasterKey, _ requestID: RequestID, _ object: ForeignKey, _ algorithm: KeyAlgorithm,
-        _ originalUses: KeyUsage?
-    ) -> ClientRequest.AdoptKey {
-        ClientRequest.AdoptKey(
-            requestID: requestID, algorithm: algorithm,
-            parameters: request.parameters.defaulting(to: originalUses),
-            source: .init(endpoint: request.endpoint, object: object), keyCheckValue: request.checkValue)
+        let name = ForeignObject(objectClass: CKO.SECRET_KEY, name: foreign)
+        guard let original = try await read(name, on: request.endpoint).first else {
+            throw ManagementError(
+                .foreignKeyUnknown, detail: "The key on \(request.endpoint) has just been removed.",
+                requestID: requestID)
+        }
+        let adoption = KeyAdoption(
+            endpoint: request.endpoint, name: name, original: original,
+            partition: Partition(slot: Partition.defaultSlot, name: Partition.defaultName),
+            allowsSingleReplica: request.source.allowSingleReplica == true,
+            master: .init(algorithm: algorithm, checkValue: checkValue, parameters: request.parameters))
+        guard let key = try await adoptKey(adoption, requestID: requestID).key?.master else {
+            throw unexpected(requestID)
+        }
+        return await status(of: key)
     }
 
     /// Throws when there is no such endpoint; one that this node just can't reach is another matter.
@@ -296,18 +318,6 @@ extension ClusterKeys {
                 whatToDo: "Also specify the CKA_ID (--id).", requestID: requestID)
         }
         return object
-    }
-
-    /// The known objects after a search for a label, which does not wait until a large token has been read.
-    func search(_ name: EndpointName, for label: String) async -> [KeyObject] {
-        guard case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
-            token.servesHSMRequests == true
-        else { return [] }
-        var query = InventoryQuery(revision: nil)
-        query.labels = [label]
-        let result = await call(name, .hsm(.inventory(query)), within: DiscoveryLimits.call)
-        guard case .success(.hsm(.inventory(let update))) = result else { return [] }
-        return update.added
     }
 
     /// Decides how labels are to be read.

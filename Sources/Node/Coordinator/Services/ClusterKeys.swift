@@ -68,7 +68,10 @@ struct ClusterKeys: ServicePart {
     func finished(
         _ request: ClientRequest, _ requestID: RequestID
     ) async throws(ManagementError) -> MasterKeyStatus {
-        let key = try await ask(request, requestID: requestID, for: \.key?.master)
+        await status(of: try await ask(request, requestID: requestID, for: \.key?.master))
+    }
+
+    func status(of key: MasterKey) async -> MasterKeyStatus {
         // The read lets this node catch up, so that the caller's next request here finds the key. It also tells
         // whether the key is still the active one.
         let view = try? await catalogView()

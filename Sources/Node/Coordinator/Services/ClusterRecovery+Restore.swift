@@ -97,7 +97,8 @@ extension ClusterRecovery {
             try await call(name, request, within: Self.callDeadline).get()
         }
         let identity = generated.identity
-        let replica = key.specification(identity, isExtractable: becomesSource || key.sources.contains(name))
+        let replica = await onLoop { $0.catalog }.newReplica(
+            of: key, identity, on: name, isExtractable: becomesSource || key.sources.contains(name))
         var isNew = false
         do throws(EndpointFailure) {
             // The catalog does not know of every damaged object, for example on an HSM that was added again.
@@ -105,7 +106,7 @@ extension ClusterRecovery {
                 key.replicas[name]?.isDamaged == true ? false : await loop.isIntact(key.operation, on: name)
             let request =
                 wasIntact == false
-                ? key.repairing(generated, with: copy, isExtractable: replica.isExtractable)
+                ? key.repairing(replica, generated, with: copy)
                 : .importKey(replica, copy)
             isNew = try await send(request) == .made(adopted: false)
             if isNew || wasIntact != true,

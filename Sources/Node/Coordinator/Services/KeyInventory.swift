@@ -69,7 +69,7 @@ struct KeyInventory {
             (item.type, item.publicKey) = (half?.type ?? Self.secretType(application), half?.pem)
         }
         (item.exportable, item.singleReplica) = (
-            key.isExportable(in: catalog.partitions), key.isSingleReplica
+            key.isExportable(in: catalog.partitions), key.isUnexportable && key.replicas.count < 2
         )
         item.replicas = key.replicas.sorted { $0.key < $1.key }.map { endpoint, replica in
             ReplicaStatus(

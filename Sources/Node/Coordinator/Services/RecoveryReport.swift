@@ -33,14 +33,15 @@ struct RecoveryReport {
         let present = catalog.presentEndpoints
         return sourceless.filter { key in
             key.verifiedEndpoints.isEmpty
-                || !key.isUnexportableStorageKey && present.contains { catalog.lacks(key, on: $0) }
+                || !key.isUnexportableStorageKey && !catalog.hasNeverSource(key)
+                    && present.contains { catalog.lacks(key, on: $0) }
         }
     }
 
     var summary: RecoverySummary {
         var summary = RecoverySummary()
         summary.recoveryKeys = catalog.recovery.recoveryKeys.count
-        summary.keysNotInBackups = keys.count { !isCovered($0) }
+        summary.keysNotInBackups = keys.count { !isCovered($0) && !catalog.hasNeverSource($0) }
         summary.backupVerifiedAt = catalog.recovery.recoveryKeys.compactMap(\.verification).filter {
             $0.failedKeys == 0
         }.map(\.at).max()
@@ -66,7 +67,11 @@ struct RecoveryReport {
         let copyable = sourceless.filter { key in
             catalog.presentEndpoints.contains { catalog.canBeSource(key, on: $0) }
         }
-        status.keysToRestore = Set([lost, stranded, copyable].joined().map(\.operation)).sorted()
+        // A backup cannot have a key that never had a source.
+        let restorable = [lost, stranded, copyable].joined().filter {
+            !($0.isUnexportable && catalog.hasNeverSource($0))
+        }
+        status.keysToRestore = Set(restorable.map(\.operation)).sorted()
         status.tokens = catalog.presentEndpoints.map { name in
             let ownership = catalog.endpoints[name]?.standing?.ownership
             let condition =
@@ -210,7 +215,11 @@ struct RecoveryReport {
             "one more HSM failure would prevent replication of \($0), because fewer than two sources are available"
         }
         add(
-            .keysAtRisk, about: stranded,
+            .keysAtRisk, about: stranded.filter { !$0.verifiedEndpoints.isEmpty },
+            remedy: "run 'hsmcluster backups restore' or use the vendor's tools"
+        ) { "no HSM can export \($0), so missing replicas cannot be created" }
+        add(
+            .keysAtRisk, about: stranded.filter(\.verifiedEndpoints.isEmpty),
             remedy:
                 "run 'hsmcluster backups restore' or use the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
         ) { "no HSM can export \($0), so missing replicas cannot be created" }

@@ -16,7 +16,7 @@ extension StatusReport {
     /// Names the keys that an HSM serves without, grouped by cause.
     func addUnsupported(_ keys: KeyList, on name: EndpointName, to list: inout ConditionList) {
         let profile: EndpointProfile = node.catalog.profile(of: name)
-        guard node.catalog.undeclaredTwin(of: name) == nil else { return }
+        guard node.catalog.takesReplicas(name) else { return }
         if let key = node.catalog.storageKey, key.isUnexportableStorageKey, key.replicas[name] == nil,
             node.catalog.otherPaths(of: name).isEmpty
         {
@@ -29,7 +29,7 @@ extension StatusReport {
         var groups: [KeyVariant: [ManagedKey]] = [:]
         // The conditions of sealing explain its own limits.
         for key in keys
-        where key.replicas[name] == nil && key.isInInventory && !key.isSingleReplica
+        where key.replicas[name] == nil && key.isInInventory && !key.isUnexportable
             && !key.verifiedEndpoints.isEmpty && !node.catalog.lacks(key, on: name)
         {
             if key.sealing == nil || !profile.allows(.import, key.variant) {

@@ -26,6 +26,11 @@ extension StatusReport {
                 add(
                     .endpointFaulty, .critical, "endpoint \(name) computed wrong results: \(fault.summary)",
                     "have the HSM repaired, then run 'hsmcluster endpoints enable \(name)'")
+            } else if let record, record.handOver != nil {
+                add(
+                    .endpointDrained, .info, "\(name) is being handed over to an application",
+                    "finish with 'hsmcluster endpoints hand-over', or abandon it with "
+                        + "'hsmcluster endpoints \(record.wasInService ? "enable" : "remove") \(name)'")
             } else if endpoint.state == .drained {
                 add(
                     .endpointDrained, .info, "\(name) is drained",

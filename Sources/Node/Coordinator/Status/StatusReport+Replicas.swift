@@ -37,6 +37,7 @@ extension StatusReport {
                 .replicasMissing, cause: "\(naming.summary(lacking)) \(problem)", remedy: gap.remedy,
                 affected: naming.items(lacking), causedBy: gap.missing.map(AffectedItem.endpoint))
         }
+        addUnredundant(keys, to: &list)
         for endpoint in names.compactMap({ catalog.endpoints[$0] }) {
             let (item, remedy) = (
                 [AffectedItem.endpoint(endpoint.name)], "run 'hsmcluster endpoints check \(endpoint.name)'"
@@ -48,8 +49,9 @@ extension StatusReport {
                     .replicaDamaged,
                     cause:
                         "\(endpoint.name) has a damaged replica of \(naming.summary(damaged)), which is not used",
-                    remedy:
-                        "it is replaced automatically if another HSM can export the key; otherwise run 'hsmcluster backups restore'",
+                    remedy: damaged.allSatisfy(catalog.hasNeverSource)
+                        ? "no HSM can export the key, so \(Self.vendorRemedy)"
+                        : "it is replaced automatically if another HSM can export the key; otherwise run 'hsmcluster backups restore'",
                     affected: naming.items(damaged), causedBy: item)
             }
             if let problem = endpoint.verification?.copyProblem, !gaps.isEmpty {
@@ -66,6 +68,49 @@ extension StatusReport {
         }
     }
 
+    private static let vendorRemedy: String = "copy or restore it with the vendor's tools"
+
+    /// Keys that cannot leave their one HSM. Their owners have accepted that, so it is no fault.
+    private func addUnredundant(_ keys: KeyList, to list: inout ConditionList) {
+        let catalog: Catalog = node.catalog
+        for name in catalog.presentEndpoints {
+            let single: KeyList = keys.filter {
+                $0.isInInventory && $0.minimumReplicas < 2 && $0.verifiedEndpoints == [name]
+                    && catalog.hasNeverSource($0)
+            }
+            guard !single.isEmpty else { continue }
+            let rotation: String =
+                single.contains(where: \.countsAsMasterKey)
+                ? "generate a new master key and update the cards" : "replace the keys with new ones"
+            list.add(
+                .keysNotRedundant, .info,
+                cause: "not redundant, because \(name) cannot export them: \(naming.summary(single))",
+                remedy: "copy them to another HSM with the vendor's tools, or \(rotation)",
+                affected: [.endpoint(name)] + naming.items(single))
+        }
+    }
+
+    /// What would stop working if the endpoint left service; nil if nothing would.
+    func outage(byDraining name: EndpointName) -> String? {
+        let serving: [EndpointName] = node.catalog.endpointsInService
+        guard serving.contains(name) else { return nil }
+        guard serving.count > 1 else {
+            return "\(name) is the last HSM in service. Draining it stops all cryptographic operations."
+        }
+        let working: [EndpointName] = serving.filter {
+            $0 != name && node.isReachable($0) && node.damage(of: $0) == nil
+        }
+        let stopped: KeyList = node.catalog.keysInOrder.filter { key in
+            (key.isInInventory && key.keyState != .suspended || key.requestID.generatesStorageKey)
+                && key.replicas[name]?.isVerified == true
+                && !key.verifiedEndpoints.contains(where: working.contains)
+        }
+        guard !stopped.isEmpty else { return nil }
+        let names: String = KeyNaming(catalog: node.catalog, showsInventory: true).summary(stopped)
+        return "\(name) has the last working replica of \(names). Draining it stops the use of "
+            + (stopped.count == 1 ? "this key." : "these \(stopped.count) keys.")
+    }
+
     private func gap(of key: ManagedKey, among names: [EndpointName]) -> Gap? {
         let (catalog, verified) = (node.catalog, key.verifiedEndpoints)
         let missing = names.filter { catalog.lacks(key, on: $0) }
@@ -73,8 +118,10 @@ extension StatusReport {
             return Gap(
                 missing: missing,
                 shortage: "stored on only \(verified.count) of the required \(key.minimumReplicas) endpoints",
-                remedy: key.isDamaged
-                    ? "restore it with 'hsmcluster backups restore'" : "bring back or add an endpoint")
+                remedy: catalog.hasNeverSource(key) && !key.shape.isImported
+                    ? "no HSM can export it, so \(Self.vendorRemedy)"
+                    : key.isDamaged
+                        ? "restore it with 'hsmcluster backups restore'" : "bring back or add an endpoint")
         }
         guard !missing.isEmpty else { return nil }
         if key.sealed != nil || !key.sources.isEmpty
@@ -87,7 +134,8 @@ extension StatusReport {
         let remedy =
             key.shape.isImported && key.application == nil
             ? "import it again with 'hsmcluster master-keys import'"
-            : "restore it from a backup or with the vendor's tools"
+            : catalog.hasNeverSource(key)
+                ? Self.vendorRemedy : "restore it from a backup or with the vendor's tools"
         return Gap(missing: missing, remedy: "no HSM can export it, so \(remedy)")
     }
 
@@ -128,7 +176,11 @@ extension MasterKeyStatus {
             if added.contains(.encrypt) { widened.append(endpoint.name.rawValue) }
             if endpoint.profile?.has(.noReadableKeys) == true { hiding.append(endpoint.name.rawValue) }
         }
+        status.minimumReplicas = key.adopted?.minimumReplicas
         var notes: [String] = []
+        if key.isUnexportable, key.verifiedEndpoints.count == 1 {
+            notes.append("The key is not redundant, because its HSM cannot export it.")
+        }
         if !widened.isEmpty {
             notes.append(
                 "The replicas on \(widened.joined(separator: ", ")) also have CKA_ENCRYPT, because these HSMs cannot "

@@ -282,6 +282,7 @@ struct StatusReport {
         guard let record else { return observations.compactMap(\.lastError).first }
         let name = record.name
         if state == .failing { return failingEndpoints[name].map { "all recent calls have failed (\($0))" } }
+        if record.handOver != nil || record.reason == HandOver.finishedReason { return record.reason }
         if record.withdrawal == .removed {
             guard configuration.endpoints.contains(where: { $0.name == name }) else {
                 return "removed by an operator"

@@ -7,7 +7,8 @@ extension RecoverySummary {
         let gauges = [
             ("hsmcluster_recovery_keys", "Enrolled recovery keys.", recoveryKeys),
             (
-                "hsmcluster_keys_not_in_backups", "Keys that are not wrapped for any recovery key.",
+                "hsmcluster_keys_not_in_backups",
+                "Exportable keys that are not wrapped for any recovery key.",
                 keysNotInBackups
             ),
             (

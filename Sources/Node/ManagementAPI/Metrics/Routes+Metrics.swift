@@ -93,7 +93,7 @@ extension Routes {
         let minimum = Dictionary(status.keyStores.map { ($0.name, $0.minimumReplicas) }) { first, _ in first }
         let lacking = status.masterKeys.count { key in
             key.state == .active && key.sealed != true
-                && key.replicas.count { $0.verified } < minimum[key.keyStore] ?? 1
+                && key.replicas.count { $0.verified } < key.minimumReplicas ?? minimum[key.keyStore] ?? 1
         }
         text.write(
             "hsmcluster_master_keys_lacking_replicas", .gauge,

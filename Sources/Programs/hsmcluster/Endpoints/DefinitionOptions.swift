@@ -112,6 +112,11 @@ struct DefinitionOptions: ParsableArguments {
     @OptionGroup var placement: PlacementOptions
     @OptionGroup var scanning: ScanOptions
 
+    var isGiven: Bool {
+        [template, module, label, serialNumber, token, pin.pinFile, pin.pinEnvironment, pin.pinCredential]
+            .contains { $0 != nil }
+    }
+
     /// The validated request that adds the endpoint. Reports a usage error and exits if there is none.
     func request(_ name: String, share: ShareOptions?, _ output: OutputFormat) throws -> AddEndpoint {
         let preset = try template.map { try ScanOptions.preset($0, output) }

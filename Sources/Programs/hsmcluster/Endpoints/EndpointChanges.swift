@@ -22,7 +22,8 @@ extension Endpoints {
         @OptionGroup var request: RequestOptions
         @OptionGroup var options: GlobalOptions
 
-        @Flag(help: "Drain it even if it is the last HSM in service.")
+        @Flag(
+            help: "Drain it even if it is the last HSM in service or has the last working replica of a key.")
         var yes = false
 
         func run() async throws {

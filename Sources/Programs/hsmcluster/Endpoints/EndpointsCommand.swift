@@ -9,12 +9,12 @@ import ManagementModel
 /// `hsmcluster endpoints`.
 struct Endpoints: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Detect, add, check and remove HSMs.",
+        abstract: "Detect, add, check, adopt and remove HSMs.",
         subcommands: [
             List.self, ShowCommand<EndpointStatus>.self, Templates.self, Scan.self, Qualify.self, Add.self,
             Check.self,
             RetryLogin.self, Drain.self, Enable.self, Remove.self, Share.self, TakeOverEndpoints.self,
-            RefillEndpoints.self,
+            RefillEndpoints.self, Adopt.self, Compare.self, HandOver.self,
         ], defaultSubcommand: List.self)
 
     struct List: AsyncParsableCommand {

@@ -1,4 +1,4 @@
-// `hsmcluster keys adopt`: takes over the keys and certificates that other applications have on an HSM.
+// `hsmcluster keys adopt`: takes over selected objects that other applications have on an HSM.
 
 import ArgumentParser
 import ClusterModel
@@ -8,12 +8,12 @@ import ManagementModel
 struct AdoptObjects: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "adopt",
-        abstract: "Adopt the keys and certificates of other applications on an HSM.",
+        abstract: "Adopt objects of other applications on an HSM into the default partition.",
         discussion: """
             Without a label, --id or --all, the objects are only listed. An adopted object keeps its label, CKA_ID \
-            and uses, and appears in the default partition. The original is not modified. The command is safe to \
-            repeat. It fails for an object that the application has replaced since its adoption. For master keys, \
-            use 'master-keys adopt'.
+            and attributes. The original is not modified. The command is safe to repeat. It fails for an object \
+            that the application has replaced since its adoption. It leaves master keys out; 'endpoints adopt' \
+            adopts a whole token into any partition.
 
             Examples:
               hsmcluster keys adopt --endpoint hsm-a
@@ -41,11 +41,6 @@ struct AdoptObjects: AsyncParsableCommand {
 
     @OptionGroup var options: GlobalOptions
 
-    private struct Outcome: Encodable {
-        var object: TokenObject
-        var error: String?
-    }
-
     func validate() throws {
         guard !all || label == nil && id == nil else {
             throw ValidationError("--all excludes a label and --id.")
@@ -59,30 +54,26 @@ struct AdoptObjects: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let (name, isSelection) = (EndpointName(endpoint), label != nil || id != nil)
-        var outcomes: [Outcome] = []
-        var access = try options.resolved()
-        access.questionPatience = access.deadline
-        try await options.perform(access: access) { client throws(ManagementClientError) in
-            for object in try await client.call(API.listTokenObjects, name)
-            where label ?? object.label == object.label && id?.lowercased() ?? object.id == object.id {
-                var outcome = Outcome(object: object)
-                if all || isSelection, !object.adopted {
-                    do throws(ManagementClientError) {
-                        var request = AdoptObject(object, allowSingleReplica: allowSingleReplica)
-                        // Older nodes reject the member, even if it is false.
-                        if allowSameName { request.allowSameName = true }
-                        outcome.object = try await client.call(
-                            API.adoptObject, name, body: request, requestID: RequestOptions.fresh)
-                    } catch {
-                        guard case .problem(let problem) = error.kind, !problem.isOutcomeUnknown else {
-                            throw error
-                        }
-                        outcome.error = "\(problem.detail) \(problem.whatToDo)"
-                    }
-                }
-                outcomes.append(outcome)
+        let isSelection = label != nil || id != nil
+        let scope = MigrationScope(EndpointName(endpoint), partition: Partition.defaultName, .adoption)
+        let outcomes = try await options.migrate(scope) {
+            migration throws(ManagementClientError) -> [ObjectResult] in
+            let objects = try await migration.survey(patience: options.timeout.duration).objects.filter {
+                label.map(DecoratedLabel.withoutSuffix) ?? $0.label == $0.label
+                    && id?.lowercased() ?? $0.id == $0.id
+                    && ($0.type != .secretKey || KeyLabel.read($0.label) == .other)
             }
+            // Objects of other classes are named, but do not fail a command that has never included them.
+            let (adoptable, others) = (
+                objects.filter { $0.type != .other }, objects.filter { $0.type == .other }
+            )
+            let left = others.map { ObjectResult(object: $0) }
+            guard all || isSelection, let first = adoptable.first else {
+                return try await migration.compare(adoptable) + left
+            }
+            var terms = AdoptObject(first, allowSingleReplica: allowSingleReplica)
+            terms.allowSameName = allowSameName
+            return try await migration.adopt(adoptable, terms, run: RequestOptions.fresh) + left
         }
         guard !isSelection || !outcomes.isEmpty else {
             return try options.fail(
@@ -90,26 +81,11 @@ struct AdoptObjects: AsyncParsableCommand {
                     "The endpoint has no such object.",
                     whatToDo: "Omit the label and --id to list its objects."))
         }
-        show(outcomes)
-        guard outcomes.allSatisfy({ $0.error == nil }) else { throw ExitCode(ExitStatus.failed) }
-    }
-
-    private static func state(of object: TokenObject) -> String {
-        if let number = object.differsFrom { return "differs from object \(number)" }
-        guard object.adopted else { return object.compared == false ? "not compared" : "not adopted" }
-        guard let replicas = object.replicas else { return "adopted" }
-        return "adopted, on " + replicas.map(\.rawValue).joined(separator: ", ")
-    }
-
-    private func show(_ outcomes: [Outcome]) {
-        guard options.output == .text else { return Output.json(outcomes) }
-        var table = Table("LABEL", "ID", "TYPE", "STATE")
-        for outcome in outcomes {
-            let object = outcome.object
-            table.add(
-                object.label, object.id.isEmpty ? "-" : object.id, object.type.rawValue,
-                outcome.error.map { "failed: \($0)" } ?? Self.state(of: object))
+        options.present(outcomes) {
+            MigrationReport.table($0, otherwise: "no objects of other applications") {
+                $0.adoptionText(isDryRun: false)
+            }
         }
-        print(table.text(otherwise: "no objects of other applications"))
+        guard outcomes.allSatisfy({ $0.error == nil }) else { throw ExitCode(ExitStatus.failed) }
     }
 }

@@ -109,11 +109,11 @@ extension MasterKey {
         static let configuration = CommandConfiguration(
             abstract: "Adopt a master key created by other software. Cannot be undone.",
             discussion: """
-                The key must match the check value, and keeps its label, number and uses. The cluster creates \
-                its own copy on the token under another label, and replicates it. The original is not \
-                modified. To adopt a non-extractable key, first use vendor tools to replicate it to enough \
-                endpoints under the same label. Adopting a key again adds the uses of the original, or those \
-                given with --use, to all replicas.
+                The key must match the check value, and keeps its label, number, CKA_ID and uses. The cluster \
+                creates its own copy on the token under another label, and replicates it. The original is not \
+                modified. A non-extractable key gets a replica on each HSM to which the vendor's tools have \
+                copied it. Adopting a key again adds the uses of the original, or those given with --use, to all \
+                replicas. 'endpoints adopt' adopts a whole token.
 
                 Example:
                   hsmcluster master-keys adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B
@@ -138,6 +138,9 @@ extension MasterKey {
             completion: .list(KeyAlgorithm.allCases.map(\.rawValue)))
         var algorithm: String?
 
+        @Flag(help: "Adopt the key even if it cannot be replicated. It is unavailable while this HSM is.")
+        var allowSingleReplica = false
+
         @Flag(help: "Skip the confirmation prompt. Required without a terminal.")
         var yes = false
 
@@ -146,13 +149,15 @@ extension MasterKey {
         @OptionGroup var options: GlobalOptions
 
         func run() async throws {
-            let body: AdoptMasterKey
+            var body: AdoptMasterKey
             do throws(ManagementError) {
                 var named: KeyAlgorithm?
                 if let algorithm { named = try KeyAlgorithm.parse(algorithm) }
                 body = AdoptMasterKey(
                     endpoint: EndpointName(endpoint), label: label, id: id, algorithm: named,
                     checkValue: checkValue, parameters: try key.parameters())
+                // Older nodes reject the member, even if it is false.
+                if allowSingleReplica { body.source.allowSingleReplica = true }
                 try body.validate()
             } catch {
                 return try options.fail(CommandFailure(local: error))

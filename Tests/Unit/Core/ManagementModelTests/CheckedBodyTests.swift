@@ -100,6 +100,12 @@ private func encoded(_ body: some Encodable) throws -> String {
         Sample(
             AdoptObject.self,
             #"{"allowSameName":true,"allowSingleReplica":false,"id":"01","label":"l","type":"secret-key"}"#),
+        Sample(
+            AdoptObject.self,
+            #"{"allowSingleReplica":true,"dryRun":true,"id":"","label":"l","partition":"p","type":"data"}"#),
+        Sample(BeginAdoption.self, #"{"allowSingleReplica":true,"partition":"p"}"#),
+        Sample(BeginHandOver.self, #"{"ignore":["token-only"],"partition":"p"}"#),
+        Sample(HandOverObject.self, #"{"id":"01","label":"l","type":"secret-key"}"#),
         Sample(ScanModule.self, #"{"environment":{},"module":"/m.so"}"#),
         Sample(AddNode.self, #"{"address":"a:1","api":"https://a:2","id":4}"#),
         Sample(TransferLeadership.self, #"{"to":2}"#),

@@ -22,13 +22,14 @@ private let secret: UInt64 = 424_242
 private let endpoint = EndpointName("hsm-b")
 
 private func adoption(
-    _ label: String, request: UInt64 = 1, checkValue: String = "424242"
+    _ label: String, request: UInt64 = 1, checkValue: String = "424242", isAlone: Bool = false
 ) -> ClientRequest {
-    .adoptKey(
+    var source = ManagedKey.AdoptedFrom(endpoint: endpoint, object: ForeignKey(label: label, identity: [9]))
+    if isAlone { (source.holders, source.minimumReplicas) = ([endpoint], 1) }
+    return .adoptKey(
         .init(
             requestID: .init(high: 11, low: request), algorithm: .aes256, parameters: .init(comment: "old"),
-            source: .init(endpoint: endpoint, object: ForeignKey(label: label, identity: [9])),
-            keyCheckValue: checkValue))
+            source: source, keyCheckValue: checkValue))
 }
 
 @Suite struct AdoptionTests {
@@ -108,6 +109,26 @@ private func adoption(
             return
         }
         #expect(reason.contains("not extractable"))
+    }
+
+    @Test func aKeyOnOneHSMLacksNothingAndGainsTheVendorsLaterCopies() throws {
+        let cluster = cluster()
+        cluster.checkValueOf = { "\($0)" }
+        for name in TestCluster.endpointNames { cluster.tokens[name]?.foreignStays = true }
+        let number = cluster.ask(adoption("CMS MK 4099", isAlone: true), of: NodeID(1))
+        let adopted = try key(cluster.reply(number, of: NodeID(1)))
+        #expect(adopted.verifiedEndpoints == [endpoint])
+        #expect(try key(cluster.generate(5, of: NodeID(2))).verifiedEndpoints.count >= 2)
+        let catalog = try cluster.member(2).catalog
+        #expect(catalog.hasNeverSource(adopted))
+        #expect(!TestCluster.endpointNames.contains { catalog.lacks(adopted, on: $0) })
+
+        cluster.tokens[EndpointName("hsm-a")]?.foreign = ["CMS MK 4099": secret]
+        cluster.tokens[EndpointName("hsm-c")]?.foreign = ["CMS MK 4099": secret + 1]
+        cluster.run(milliseconds: 90_000)
+        let holders = try cluster.member(1).catalog.keys[adopted.operation]?.verifiedEndpoints
+        #expect(holders == [EndpointName("hsm-a"), endpoint])
+        #expect(cluster.tokens[EndpointName("hsm-c")]?.objects.count == 1)
     }
 
     @Test func aLostReplicaIsNotCopiedFromAReplacedOriginal() throws {

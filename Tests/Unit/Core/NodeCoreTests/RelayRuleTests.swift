@@ -89,6 +89,47 @@ import Testing
         }
     }
 
+    @Test func nativeKeysAreWrittenOnlyDuringAHandOverAndWithNoMoreRights() throws {
+        let cluster = TestCluster.ready()
+        let key = try cluster.keyGenerated(1)
+        cluster.run(milliseconds: 500)
+        let generated = try #require(key.generated)
+        let replica = key.specification(generated.identity)
+        let proof = ExpectedProof(
+            replica: replica.reference, challenge: key.challenge, proof: generated.proof,
+            lifetimeMilliseconds: 0)
+        func create(_ attributes: ObjectAttribute...) -> NativeRequest {
+            .create(
+                NativeObject(attributes), from: NativeKeySource(replica: replica, wrapped: nil, proof: proof),
+                existing: 0)
+        }
+        let kept = ObjectAttribute(CKA.EXTRACTABLE, false)
+        let requests: [NativeRequest] = [
+            create(kept, ObjectAttribute(CKA.DERIVE, true)), .eraseHelpers,
+            create(ObjectAttribute(CKA.EXTRACTABLE, true)), create(),
+            create(kept, ObjectAttribute(CKA.WRAP, true)),
+            .openData([1], storageKey: generated.identity.bytes, partition: Partition.defaultSlot),
+        ]
+        func allowed(on name: EndpointName) throws -> [NativeRequest] {
+            let catalog = try cluster.member(1).catalog
+            return requests.filter {
+                catalog.objection(to: .hsm(.native($0)), at: name, isFromPeer: true, isCurrent: true) == nil
+            }
+        }
+        func commit(_ command: MigrationCommand) {
+            let number = cluster.ask(.change(.hsm(.migration(command))), of: NodeID(1))
+            #expect(cluster.reply(number, of: NodeID(1)) == .done)
+            cluster.run(milliseconds: 500)
+        }
+        #expect(try allowed(on: names[0]) == [])
+        let handOver = HandOver(partition: Partition.defaultSlot, ignored: [])
+        commit(.beginHandOver(names[0], handOver, nil, RequestID(high: 7, low: 7)))
+        #expect(try allowed(on: names[0]) == [requests[0]])
+        #expect(try allowed(on: names[1]) == [])
+        commit(.beginErasure(names[0]))
+        #expect(try allowed(on: names[0]) == [.eraseHelpers])
+    }
+
     @Test func theOriginOfAForwardedRequestNamesTheNode() {
         var stated = RequestOrigin(actor: "anna", roles: [])
         stated.source = String(repeating: "x", count: 500)

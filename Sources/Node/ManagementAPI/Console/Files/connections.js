@@ -51,13 +51,8 @@ function enable(endpoint) {
 }
 
 function drain(endpoint) {
-  const isLast = state.status.endpoints.every((each) => each.inService === (each.name === endpoint.name))
   requestDialog({
-    title: `Drain ${endpoint.name}`, path: path(endpoint, isLast ? 'drain?confirm=true' : 'drain'), answer: 'Drain',
-    confirm: isLast ? () => ({
-      title: 'This is the last HSM in service', answer: 'Yes, drain it',
-      content: h('p', {}, 'Draining it stops all cryptographic operations.'),
-    }) : undefined,
+    title: `Drain ${endpoint.name}`, path: path(endpoint, 'drain'), answer: 'Drain',
     content: h('p', {}, 'The endpoint receives no requests or new keys. Its replicas are kept and still count.'),
     done: () => `${endpoint.name} is drained.`,
   })

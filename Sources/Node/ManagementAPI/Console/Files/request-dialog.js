@@ -23,8 +23,10 @@ export function requestDialog({
   let refused = null
   // Submitting the form again must not duplicate a change that may still take effect.
   let unresolvedID
+  // The node has named what would stop working. Submitting the form again confirms that.
+  const isConfirming = () => refused?.code === 'confirmation-needed'
   const start = (element) => {
-    asked = request(title, path, body(form), { done, id: id ?? unresolvedID })
+    asked = request(title, isConfirming() ? `${path}?confirm=true` : path, body(form), { done, id: id ?? unresolvedID })
     asked.ended.then(() => {
       if (asked.state !== 'failed' || asked.approval) return
       refused = asked.problem
@@ -41,7 +43,7 @@ export function requestDialog({
     return {
       title: question ? question.title : title,
       content: [
-        isForm && (refusal(refused) || obstacle(path)),
+        isForm && (isConfirming() ? notice('warn', h('p', {}, refused.message)) : refusal(refused) || obstacle(path)),
         // It stays there while it is not seen, with all that was typed.
         h('div', { key: 'form', hidden: !isForm }, typeof content === 'function' ? content() : content),
         question && h('div', { key: 'confirm' }, question.content),
@@ -49,7 +51,7 @@ export function requestDialog({
       ],
       answers: asked ? closing(dialog, asked.state === 'done' || asked.state === 'failed' ? 'Close' : 'Close and continue in the background')
         : question ? [closing(dialog, 'No'), h('button', { class: 'danger', key: 'yes' }, question.answer ?? 'Yes')]
-          : [closing(dialog), h('button', { class: kind, key: 'answer' }, answer)],
+          : [closing(dialog), h('button', { class: isConfirming() ? 'danger' : kind, key: 'answer' }, isConfirming() ? `${answer} anyway` : answer)],
       submit: (element) => {
         if (asked) return
         if (!question) form = values(element)

@@ -1,5 +1,3 @@
-import ClusterModel
-
 // A request can need several commands, as when the first key also creates its key store.
 
 extension RequestID {

@@ -1,0 +1,401 @@
+// Makes a token usable without the cluster: drains it, writes the objects of one partition under their own names,
+// destroys the cluster's objects on it, and removes the endpoint. Keys reach it wrapped, as replicas do.
+
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+import OperationWire
+
+extension ClusterMigration {
+    private static let erasuresAtOnce: Int = 4
+
+    func surveyForHandOver(_ scope: MigrationScope, _ id: RequestID?) async throws(ManagementError)
+        -> TokenSurvey
+    {
+        try await prepareMigration()
+        let name: EndpointName = scope.endpoint
+        let (partition, record): (Partition, EndpointRecord?) = try await withCatalog {
+            catalog throws(ManagementError) in
+            (try catalog.partition(named: scope.partition), catalog.endpoints[name])
+        }
+        var survey: TokenSurvey = TokenSurvey(record?.withdrawal == .removed ? .removed : .unknown)
+        var listing: NativeListing = NativeListing()
+        if let record, record.takesPart {
+            survey.stage = record.handOver.map { $0.isErasing ? .erasing : .writing } ?? .present
+            if let other = record.handOver?.partition, other != partition.slot {
+                throw ManagementError(
+                    .handOverRefused, detail: "Another partition is being handed over to \(name).",
+                    whatToDo: "Finish that, or abandon it with 'hsmcluster endpoints enable \(name)'.")
+            }
+            guard survey.stage != .erasing else { return survey }
+            guard record.isQualified, await onLoop({ $0.snapshot.isReachable(name) }) else {
+                survey.progress = "waiting for \(name) to be opened and tested"
+                return survey
+            }
+            listing = try await self.listing(of: name, id)
+            survey = TokenSurvey(survey.stage, listing)
+            guard survey.progress == nil else { return survey }
+        }
+        let working: [EndpointName] = await workingEndpoints()
+        return try await withCatalog { catalog in
+            let plan: HandOverPlan = HandOverPlan(name, partition, listing.objects, catalog, working: working)
+            (survey.objects, survey.leftOut, survey.warnings) = (plan.objects, plan.leftOut, plan.warnings)
+            survey.problems += plan.problems(ignoring: scope.ignored, names)
+            guard record?.takesPart != true else { return survey }
+            // Nothing can be compared with a token that is not open, so these are reported here.
+            for (position, object) in survey.objects.enumerated() {
+                survey.objects[position].detail =
+                    names.objects(named: object.name, in: catalog).filter {
+                        $0.partition == partition.slot && $0.isVisible
+                    }
+                    .compactMap { $0.forHandOver?.key }.compactMap {
+                        catalog.obstacle(toHandingOver: $0, to: name)
+                    }.first
+            }
+            return survey
+        }
+    }
+
+    private func workingEndpoints() async -> [EndpointName] {
+        await onLoop { loop in
+            loop.catalog.endpointsInService.filter {
+                loop.snapshot.isReachable($0) && loop.snapshot.damage(of: $0) == nil
+            }
+        }
+    }
+
+    func beginHandOver(_ name: EndpointName, _ request: BeginHandOver, _ requestID: RequestID)
+        async throws(ManagementError)
+        -> EndpointStatus
+    {
+        try await prepareMigration()
+        guard request.endpoint?.name ?? name == name else {
+            throw .invalid(
+                "the endpoint has another name than the one in the path", "Use one name in both places.")
+        }
+        let (partition, record): (Partition, EndpointRecord?) = try await withCatalog {
+            catalog throws(ManagementError) in
+            (try catalog.partition(named: request.partition), catalog.endpoints[name])
+        }
+        let handOver: HandOver = HandOver(
+            partition: partition.slot, ignored: Set(request.ignore ?? []).sorted())
+        let definition: EndpointDefinition? = request.endpoint?.definition
+        // A resumed hand-over needs no second approval.
+        guard record?.handOver != handOver || definition ?? record?.definition != record?.definition else {
+            return await endpoints.status(of: name)
+        }
+        if let definition { try await endpoints.checkNodes(of: definition, requestID) }
+        if record?.isInService == true {
+            // A token that will be refused must not leave service.
+            let scope: MigrationScope = MigrationScope(
+                name, partition: partition.name, .handOver, ignored: handOver.ignored)
+            try Self.demandNone(try await surveyForHandOver(scope, nil).problems)
+        }
+        _ = try await ask(
+            .change(.hsm(.migration(.beginHandOver(name, handOver, definition, requestID)))),
+            requestID: requestID)
+        return await endpoints.status(of: name)
+    }
+
+    private static func demandNone(_ problems: [String]) throws(ManagementError) {
+        guard problems.isEmpty else {
+            throw ManagementError(.handOverRefused, detail: problems.joined(separator: " "))
+        }
+    }
+
+    private func handOver(to name: EndpointName) async throws(ManagementError) -> (
+        HandOver, MigrationScope, Partition
+    ) {
+        try await prepareMigration()
+        return try await withCatalog { catalog throws(ManagementError) in
+            guard let record = catalog.endpoints[name] else {
+                throw ManagementError(CatalogRefusal.endpointUnknown(name), requestID: nil)
+            }
+            guard let handOver = record.handOver, let partition = catalog.partitions[handOver.partition],
+                record.isQualified
+            else {
+                throw ManagementError(
+                    .handOverRefused,
+                    detail: "No hand-over of \(name) has begun, or the HSM has not been tested yet.",
+                    whatToDo: "Run 'hsmcluster endpoints hand-over \(name)'.")
+            }
+            return (
+                handOver,
+                MigrationScope(name, partition: partition.name, .handOver, ignored: handOver.ignored),
+                partition
+            )
+        }
+    }
+
+    // MARK: Writing
+
+    func handOver(_ object: TokenObject, to name: EndpointName) async throws(ManagementError) -> TokenObject {
+        let (_, scope, partition): (HandOver, MigrationScope, Partition) = try await handOver(to: name)
+        guard object.type != .other else {
+            throw .invalid("the partition has no objects of this type", "Send one of the survey's objects.")
+        }
+        let matching: ObjectMatching = try await match(object.name, scope, partition)
+        let partners: [Int?] = matching.partners(in: partition.slot, acceptsUnknown: true)
+        try Self.demandNone(
+            partners.contains(nil) ? ["\(name) has another object under this label and CKA_ID."] : [])
+        var (result, existing): (TokenObject, Int) = (object, matching.natives.count)
+        (result.adopted, result.action) = (true, TokenObject.Action.none)
+        for (position, wanted) in matching.candidates.enumerated()
+        where wanted.name == object.name && !partners.contains(position) {
+            try await write(wanted, to: name, existing: existing)
+            (result.action, existing) = (.create, existing + 1)
+        }
+        return result
+    }
+
+    private func write(_ object: PartitionObject, to name: EndpointName, existing: Int)
+        async throws(ManagementError)
+    {
+        let native: NativeObject = object.native
+        guard let key = object.key, let identity = key.generated?.identity, let proof = object.expectedProof
+        else {
+            return try await create(native, from: nil, on: name, existing: existing)
+        }
+        let (destination, obstacle): (TransportPublicKey?, String?) = try await withCatalog {
+            ($0.destination(of: key, on: name)?.forReplicas, $0.obstacle(toHandingOver: key, to: name))
+        }
+        var first: ManagementError?
+        // Nil stands for a copy of the token's own replica, which needs no export.
+        let ways: [EndpointName?] =
+            await callable(key.sources) + (key.replicas[name]?.isVerified == true ? [nil] : [])
+        for way in ways {
+            do throws(ManagementError) {
+                var source: NativeKeySource = NativeKeySource(
+                    replica: key.specification(identity), wrapped: nil, proof: proof)
+                if let way {
+                    guard let destination else { continue }
+                    let result = await call(
+                        way, key.export(identity, to: destination), within: MigrationLimits.call)
+                    guard case .success(.wrapped(let wrapped)) = result else { throw failure(result, way) }
+                    source.wrapped = wrapped
+                }
+                return try await create(native, from: source, on: name, existing: existing)
+            } catch {
+                first = first ?? error
+            }
+        }
+        if key.sealing != nil, key.replicas[name]?.isVerified != true, obstacle == nil,
+            try await withCatalog({ catalog in !key.sources.contains { catalog.trusts($0, name) } })
+        {
+            throw ManagementError(
+                .hsmPolicy, detail: "The key is sealed, and the HSMs that have it do not trust \(name).",
+                whatToDo:
+                    "Have their security officers run 'hsmcluster sealing trust', and repeat the command.")
+        }
+        throw first
+            ?? ManagementError(
+                obstacle == nil && destination != nil ? .notEnoughEndpoints : .hsmPolicy,
+                detail: "The key cannot reach \(name): "
+                    + (obstacle
+                        ?? (destination == nil
+                            ? "that HSM is not ready to receive such keys"
+                            : "no HSM that can export it is available"))
+                    + ".")
+    }
+
+    private func create(
+        _ native: NativeObject, from source: NativeKeySource?, on name: EndpointName, existing: Int
+    )
+        async throws(ManagementError)
+    {
+        do throws(ManagementError) {
+            _ = try await self.native(.create(native, from: source, existing: existing), on: name)
+        } catch {
+            guard error.code == .hsmPolicy else { throw error }
+            guard source == nil || source?.wrapped != nil else {
+                throw ManagementError(
+                    .hsmPolicy,
+                    detail: "The key's replica cannot be copied under another name. \(error.detail)",
+                    whatToDo:
+                        "Copy it under its own label and CKA_ID with the vendor's tools, and repeat the command."
+                )
+            }
+            let rare: [UInt64] =
+                [CKA.ALLOWED_MECHANISMS, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE]
+                + (source == nil ? [CKA.PRIVATE] : [])
+            let used: [String] = native.attributes.filter { rare.contains($0.type) && !$0.isDefault }
+                .compactMap {
+                    CKA.name(of: $0.type)
+                }
+            throw ManagementError(
+                .hsmPolicy,
+                detail: error.detail + " The token may not support such objects"
+                    + (used.isEmpty ? "." : ", or their \(used.joined(separator: ", "))."),
+                whatToDo: "Hand over to another token, or leave the object out with --ignore partition-only.")
+        }
+    }
+
+    // MARK: Finishing
+
+    func finishHandOver(_ name: EndpointName, _ request: FinishHandOver, _ requestID: RequestID)
+        async throws(ManagementError)
+        -> HandOverProgress
+    {
+        var progress: HandOverProgress = HandOverProgress()
+        try await readBarrier()
+        progress.finished = await onLoop { $0.catalog.endpoints[name]?.reason == HandOver.finishedReason }
+        guard !progress.finished else { return progress }
+        let (handOver, scope, partition): (HandOver, MigrationScope, Partition) = try await handOver(to: name)
+        let listing: NativeListing = try await listing(of: name, request.listing)
+        (progress.remaining, progress.next) = (listing.unread, request.after)
+        guard listing.unread == 0 else { return progress }
+        var (replicas, hasHelpers): ([(identity: String, key: ManagedKey, erasure: Erasure)], Bool) = (
+            [], false
+        )
+        let working: [EndpointName] = await workingEndpoints()
+        try await withCatalog { catalog throws(ManagementError) in
+            let plan: HandOverPlan = HandOverPlan(name, partition, listing.objects, catalog, working: working)
+            replicas =
+                plan.replicas.filter { !plan.keeps($0.value) }.map {
+                    (
+                        Hex.encode($0.key), $0.value,
+                        plan.isLastReplica(of: $0.value) ? .destroyIfWritten : .destroy
+                    )
+                } + plan.ownReplicas.map { (Hex.encode($0.key), $0.value, .restrict) }
+            hasHelpers = plan.hasHelpers
+            guard !handOver.isErasing else { return try Self.demandNone(plan.lossesOfOthers) }
+            let missing: [ForeignObject] =
+                handOver.ignored.contains(ObjectDifference.partitionOnly) ? [] : plan.missing
+            try Self.demandNone(
+                TokenSurvey(.writing, listing).problems
+                    + plan.problems(ignoring: handOver.ignored, names, isWritten: true)
+                    + (missing.isEmpty
+                        ? []
+                        : [
+                            "\(name) still lacks \(HandOverPlan.summary(missing)). Stop the application and repeat the command."
+                        ]))
+        }
+        if !handOver.isErasing {
+            _ = try await ask(.change(.hsm(.migration(.beginErasure(name)))), requestID: requestID)
+            try await readBarrier()
+        }
+        var open = replicas.filter { $0.identity > request.after ?? "" }.sorted { $0.identity < $1.identity }[
+            ...]
+        let end: ContinuousClock.Instant = .now + MigrationLimits.slice / 2
+        while !open.isEmpty {
+            progress.remaining = open.count
+            guard .now < end else { return progress }
+            let batch = open.prefix(Self.erasuresAtOnce)
+            let results: [Result<String?, ManagementError>] = await withTaskGroup(
+                of: Result<String?, ManagementError>.self
+            ) { group in
+                for (identity, key, erasure) in batch {
+                    group.addTask { [self] in
+                        do throws(ManagementError) {
+                            return .success(
+                                try await erase(
+                                    Hex.decode(identity) ?? [], of: key, erasure, scope, partition))
+                        } catch {
+                            return .failure(error)
+                        }
+                    }
+                }
+                return await group.reduce(into: []) { $0.append($1) }
+            }
+            for result in results { if let label = try result.get() { progress.kept.append(label) } }
+            (progress.next, open) = (batch.last?.identity, open.dropFirst(batch.count))
+        }
+        if hasHelpers, case .erased(let remaining) = try await native(.eraseHelpers, on: name) {
+            progress.kept += remaining
+        }
+        _ = try await ask(.change(.hsm(.migration(.finishHandOver(name)))), requestID: requestID)
+        (progress.finished, progress.remaining, progress.next) = (true, 0, nil)
+        return progress
+    }
+
+    private enum Erasure {
+        case destroy
+        /// The last replica is destroyed only if the token has the key under its own name.
+        case destroyIfWritten
+        /// The application will use the replica itself, which must then not be extractable.
+        case restrict
+    }
+
+    /// Destroys a replica. Returns its label if the HSM keeps it, in which case it is no longer extractable.
+    private func erase(
+        _ identity: [UInt8], of key: ManagedKey, _ erasure: Erasure, _ scope: MigrationScope,
+        _ partition: Partition
+    )
+        async throws(ManagementError) -> String?
+    {
+        let name: EndpointName = scope.endpoint
+        guard erasure != .restrict else {
+            let result = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
+            if case .failure = result { throw failure(result, name) }
+            return nil
+        }
+        let object: PartitionObject? = try await withCatalog {
+            $0.partitionObjects(of: key).first { $0.key != nil }
+        }
+        if erasure == .destroyIfWritten, let object {
+            let matching: ObjectMatching = try await match(object.name, scope, partition)
+            let partners: [Int?] = matching.partners(
+                in: partition.slot, acceptsUnknown: scope.ignored.contains(ObjectDifference.proof))
+            let isPresent: Bool = partners.contains {
+                $0.map { matching.candidates[$0].number } == object.number
+            }
+            try Self.demandNone(
+                isPresent
+                    ? []
+                    : [
+                        "The last replica of \(key.displayName.quoted) is kept, because \(name) does not have that key under its own name."
+                    ])
+        }
+        let destroyed = await call(
+            name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
+        guard case .failure(let refusal) = destroyed else { return nil }
+        guard refusal.isPolicyRefusal, key.isInternal || key.partition == partition.slot else {
+            throw failure(destroyed, name)
+        }
+        let restricted = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
+        if case .failure(let error) = restricted, !error.isPolicyRefusal, error.kind != .keyNotFound {
+            throw failure(restricted, name)
+        }
+        return key.label
+    }
+}
+
+extension EndpointRecord {
+    /// The trials of a new endpoint also show whether its token is another endpoint's.
+    fileprivate var isQualified: Bool {
+        isEnrolled && (wasInService || profile?.restrictions != nil || profile?.level == .keeps)
+    }
+}
+
+extension PartitionObject {
+    /// The template of its native object. It states every flag, because the defaults of tokens differ.
+    fileprivate var native: NativeObject {
+        let objectClass: UInt64 = attributes.number(CKA.CLASS) ?? CKO.DATA
+        let fixedByValue: [UInt64] =
+            [CKA.VALUE_LEN]
+            + (key == nil ? [CKA.CHECK_VALUE] : [CKA.PUBLIC_KEY_INFO] + ApplicationKey.Kind.publicComponents)
+        var source: [ObjectAttribute] = attributes
+        // On a token, nobody else could ever manage a master key.
+        if isMasterKey {
+            for type in CKA.MODIFIABLE...CKA.DESTROYABLE {
+                source.set(ObjectAttribute(type, key?.template?.value(type) ?? [1]))
+            }
+        }
+        let types: [UInt64] = ObjectAttribute.portableTypes(
+            ofClass: objectClass, keyType: attributes.number(CKA.KEY_TYPE))
+        var native: NativeObject = NativeObject(
+            types.compactMap { type in
+                let attribute: ObjectAttribute = ObjectAttribute(type, source.value(type) ?? [])
+                guard !fixedByValue.contains(type), !attribute.isHistory else { return nil }
+                // Older tokens do not know the other flags.
+                let isStated: Bool =
+                    attribute.isPermission || type == CKA.PRIVATE
+                    || type == CKA.SUBJECT && objectClass == CKO.CERTIFICATE
+                return isStated || attribute.canonical != nil ? attribute : nil
+            })
+        native.unwrapTemplate =
+            attributes.value(CKA.UNWRAP_TEMPLATE).flatMap { try? [ObjectAttribute](packed: $0) } ?? []
+        return native
+    }
+}

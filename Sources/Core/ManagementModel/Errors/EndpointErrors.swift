@@ -3,8 +3,7 @@
 extension ManagementError.Code {
     package static let confirmationNeeded = Self(
         "confirmation-needed", status: 409, topic: .endpoints, title: "Confirmation is required",
-        meaning:
-            "The HSM is the last one in service, or has a key's last working replica. Confirm with `--yes` or `?confirm=true`.",
+        meaning: "The last HSM or a key's last replica would stop. Add `--yes` or `?confirm=true`.",
         whatToDo: "Repeat the command with --yes, or the request with ?confirm=true.")
 
     package static let derivationFailed = Self(

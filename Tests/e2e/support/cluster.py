@@ -38,6 +38,20 @@ MODULES = {
 # NSS runs 10,000 rounds of PBKDF2 for each secret attribute whenever a stored key is used. An HSM has processors of
 # its own, but these tokens would take those of the nodes and front ends.
 NSS_VARIABLES = {"NSS_MAX_MP_PBE_ITERATION_COUNT": "1"}
+# The vendor rules and presets that affect the generation of a transport key. Tokens with them start without one.
+TRANSPORT_KEY_RULES = {
+    "always-modifiable",
+    "always-private",
+    "aws",
+    "full",
+    "generate-only",
+    "nethsm",
+    "no-rsa3072",
+    "other-defaults",
+    "strict-attributes",
+    "unique-id",
+    "wolf",
+}
 # A proxy listens this far above the port that it forwards to.
 PROXY_OFFSET = 50
 # A node that takes longer to report its status counts as unreachable.
@@ -134,9 +148,10 @@ class Cluster(ExitStack):
         self.tokens = sorted(path.parent.name for path in self.folder.glob("*/softhsm2.conf"))
         if settings.hsm == "opencryptoki":
             self._start_opencryptoki()
-        # Vendor rules affect the enrolment, and a test that starts the cluster itself may need unused tokens.
-        if settings.start and settings.hsm == "softhsm" and not any(self.rules.values()):
-            cache.place_enrolled_tokens(self, self.tokens)
+        # A test that starts the cluster itself may need unused tokens.
+        if settings.start and settings.hsm == "softhsm":
+            names = [name for name in self.tokens if TRANSPORT_KEY_RULES.isdisjoint(self.rules.get(name, "").split())]
+            cache.place_enrolled_tokens(self, names)
         if settings.faults or self.rules:
             shutil.copy(cache.fault_module(), self.fault_module)
         if settings.faults:

@@ -2,8 +2,8 @@
 // its own lists (SoftHSMv2 issues 573 and 688). A search in one thread while another makes a token object takes the
 // half-made file for an object of some other process; the call that makes it then fails with CKR_GENERAL_ERROR and
 // leaves an object without label and CKA_ID behind, or the process crashes. opencryptoki 3.8 crashes if one thread
-// searches while another destroys an object. So the calls that touch the lists take turns, for these two only: with an
-// HSM at the end of a line, one that hangs would hold up all the others.
+// searches while another destroys an object. In NSS, two threads that write to the database can deadlock. So the calls
+// that touch the lists take turns, for these three only: with a network HSM, a call that hangs would block all others.
 
 internal import CP11Kit
 import Synchronization
@@ -16,6 +16,8 @@ struct ObjectStoreTurn: Sendable {
     private let isNeeded: Bool
     /// C_CloseSession takes its turn too, because it destroys the session's objects.
     let includesClosing: Bool
+    /// C_SetAttributeValue takes its turn too, because it writes to the database.
+    let includesChanges: Bool
 
     /// Asks the module who made it.
     init(_ functions: UnsafeMutablePointer<CK_FUNCTION_LIST>) {
@@ -24,8 +26,10 @@ struct ObjectStoreTurn: Sendable {
         let module = ModuleInfo(info)
         let isOpencryptoki =
             module.manufacturer == "IBM" && module.libraryDescription == "Meta PKCS11 LIBRARY"
-        isNeeded = isKnown && (module.manufacturer == "SoftHSM" || isOpencryptoki)
+        let isNSS: Bool = module.manufacturer == "Mozilla Foundation"
+        isNeeded = isKnown && (module.manufacturer == "SoftHSM" || isOpencryptoki || isNSS)
         includesClosing = isKnown && isOpencryptoki
+        includesChanges = isKnown && isNSS
     }
 
     /// Makes a call, alone where needed.

@@ -20,7 +20,10 @@ extension Session {
                 throw PKCS11Error(.setAttributeValue, .actionProhibited)
             }
         } else {
-            try call(.setAttributeValue, module.functions.pointee.C_SetAttributeValue) { entry in
+            try call(
+                .setAttributeValue, module.functions.pointee.C_SetAttributeValue,
+                isListing: module.objectStore.includesChanges
+            ) { entry in
                 changes.withCKAttributes { entry(handle, object.rawValue, $0, $1) }
             }
         }

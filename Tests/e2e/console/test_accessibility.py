@@ -38,12 +38,13 @@ CHECK = """
         `${id}: ${help}: ${nodes.slice(0, 3).map((node) => node.html + ' ' + node.failureSummary).join(' | ')}`)"""
 
 
+@pytest.mark.long
 @pytest.mark.limit(600)
 @pytest.mark.parametrize(
     "appearances",
     [
-        pytest.param([("light", 1280), ("dark", 390)], id="light-wide,dark-narrow", marks=pytest.mark.short),
-        pytest.param([("light", 390), ("dark", 1280)], id="light-narrow,dark-wide", marks=pytest.mark.long),
+        pytest.param([("light", 1280), ("dark", 390)], id="light-wide,dark-narrow"),
+        pytest.param([("light", 390), ("dark", 1280)], id="light-narrow,dark-wide"),
     ],
 )
 @NEW_INSTALLATION

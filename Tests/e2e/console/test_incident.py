@@ -18,7 +18,7 @@ ANSWERS = """
 BROKEN = "return document.querySelector('.topology').ariaLabel.includes(args[0])"
 
 
-@pytest.mark.short
+@pytest.mark.long
 @pytest.mark.limit(600)
 @pytest.mark.cluster(faults=True, awkward=False)
 def test_every_screen_agrees_with_the_application(browser, cluster, token, picture):

@@ -212,6 +212,7 @@ def test_slot_1_is_opened_after_a_partition(cluster):
         assert (outcome(late.labels), early.encrypt(key)) == ("SESSION_HANDLE_INVALID", expected)
 
 
+@pytest.mark.long
 @pytest.mark.needs("client")
 def test_a_cms_nginx_and_a_java_ca_run_in_three_partitions(cluster):
     for client in "nginx", "java-ca":

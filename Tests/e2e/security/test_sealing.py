@@ -141,7 +141,7 @@ def test_user_pins_and_node_files_reveal_no_sealed_key(cluster):
     assert card_keys(cluster, slot) == results
 
 
-@pytest.mark.short
+@pytest.mark.long
 @pytest.mark.cluster(nodes=1)
 def test_a_new_hsm_or_recovery_key_needs_the_officers(cluster):
     seal(cluster)

@@ -23,7 +23,6 @@ BASIC = [
     "anApprovalOutlivesTheLeaderThatWasAsked",
     "theCommandLineWorksFromAMachineWithoutTokenHosts",
     "aForeignClientWorksWithKeysInTheCluster",
-    "endpointsOfThreeMakersHoldTheSameKeysAndServeForEachOther",
     "aTPMIsRefusedForMasterKeysInOneSentenceAndSignsForApplications",
 ]
 BASIC_PATTERN = rf"ClusterTests\.(?:.*/)?(?:{'|'.join(BASIC)})[/(]"

@@ -36,7 +36,7 @@ def test_every_rule_is_tested():
     assert set(re.findall(r"\w+", tested)) == set(re.findall(r"alert: HSMCluster(\w+)", RULES.read_text()))
 
 
-@pytest.mark.short
+@pytest.mark.long
 @pytest.mark.limit(600)
 def test_alerts_of_an_outage(cluster):
     fires(cluster, "BackupOverdue")

@@ -61,6 +61,7 @@ def warnings(cluster):
 @pytest.mark.limit(600)
 @hsms(TWO | {"hsm-c": "luna"}, change=without_last_endpoint)
 def test_qualify_finds_every_rule(cluster):
+    cluster.create_token("hsm-c")
     (report,) = cluster.json("connections", "qualify", *cluster.definition("hsm-c", "hsm-c"), "--key-type=aes256")
     assert report["restrictions"] == ["no-readable-keys", "no-plain-import", "no-private-export"], "before adding"
     for secret in (cluster.pin_file("hsm-c").read_text(), "hsm-c", str(cluster.folder)):

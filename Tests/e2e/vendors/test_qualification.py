@@ -117,6 +117,7 @@ def test_report_names_a_call_that_does_not_return(cluster):
 @pytest.mark.limit(900)
 @pytest.mark.cluster(vendors=TWO | {"hsm-c": "primus-import-only"}, nodes=1, change=without_last_endpoint)
 def test_distant_import_only_hsm_before_it_is_added(cluster):
+    cluster.create_token("hsm-c")
     cluster.order("hsm-c", "distance 200")
     report = qualify(cluster, *cluster.definition("hsm-c", "hsm-c"), types=["rsa2048"])
     assert lacks(report) == {"rsa2048": ["export"]}

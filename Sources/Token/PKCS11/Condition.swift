@@ -3,13 +3,13 @@
 import Glibc
 
 /// A POSIX mutex with a condition variable.
-package final class Condition: @unchecked Sendable {
+@usableFromInline final class Condition: @unchecked Sendable {
     // Safe: it holds only the two POSIX objects, which exist for use by several threads.
 
     private let mutex: UnsafeMutablePointer<pthread_mutex_t> = .allocate(capacity: 1)
     private let condition: UnsafeMutablePointer<pthread_cond_t> = .allocate(capacity: 1)
 
-    package init() {
+    init() {
         pthread_mutex_init(mutex, nil)
         var attributes: pthread_condattr_t = pthread_condattr_t()
         pthread_condattr_init(&attributes)
@@ -25,8 +25,8 @@ package final class Condition: @unchecked Sendable {
         mutex.deallocate()
     }
 
-    package func lock() { pthread_mutex_lock(mutex) }
-    package func unlock() { pthread_mutex_unlock(mutex) }
+    @usableFromInline func lock() { pthread_mutex_lock(mutex) }
+    @usableFromInline func unlock() { pthread_mutex_unlock(mutex) }
 
     func withLock<Value>(_ body: () -> Value) -> Value {
         lock()
@@ -35,26 +35,19 @@ package final class Condition: @unchecked Sendable {
     }
 
     /// Call while it is locked. It may also return early.
-    /// - Parameter end: A time of CLOCK_MONOTONIC.
-    /// - Returns: False if that time has come.
+    /// - Returns: False if `end` has come.
     @discardableResult
-    package func wait(until end: timespec?) -> Bool {
-        guard var end else {
+    @usableFromInline func wait(until end: HostInstant?) -> Bool {
+        guard var time: timespec = end?.timespec else {
             pthread_cond_wait(condition, mutex)
             return true
         }
-        return pthread_cond_timedwait(condition, mutex, &end) != ETIMEDOUT
+        return pthread_cond_timedwait(condition, mutex, &time) != ETIMEDOUT
     }
 
     func wait(nanoseconds: Int64? = nil) {
-        wait(
-            until: nanoseconds.map { nanoseconds in
-                var now: timespec = timespec()
-                clock_gettime(CLOCK_MONOTONIC, &now)
-                let sum: Int = now.tv_nsec + Int(max(0, nanoseconds))
-                return timespec(tv_sec: now.tv_sec + sum / 1_000_000_000, tv_nsec: sum % 1_000_000_000)
-            })
+        wait(until: nanoseconds.map { HostInstant.now.adding(nanoseconds: max(0, $0)) })
     }
 
-    package func broadcast() { pthread_cond_broadcast(condition) }
+    @usableFromInline func broadcast() { pthread_cond_broadcast(condition) }
 }

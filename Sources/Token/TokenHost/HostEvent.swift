@@ -1,6 +1,7 @@
 import CProcess
 import ClusterModel
 import Glibc
+import PKCS11
 import TokenHostLink
 
 // How the token host's threads reach the one that owns the socket: they leave an event and write a byte into

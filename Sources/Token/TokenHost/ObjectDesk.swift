@@ -1,4 +1,5 @@
 import ClusterModel
+import PKCS11
 import TokenHostLink
 
 // Applications ask the cluster for token objects through their token host, which knows who is logged in, and its link

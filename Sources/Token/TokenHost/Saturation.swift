@@ -1,4 +1,5 @@
 import OperationWire
+import PKCS11
 import RingLink
 import Synchronization
 

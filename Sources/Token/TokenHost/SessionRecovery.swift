@@ -1,4 +1,5 @@
 import ClusterModel
+import PKCS11
 
 // Sessions and logins are lost now and then: a token was reset, a module closes what is idle, a network HSM changed
 // over. Whoever has a session asks here what a failure leaves of it, and gets the login back where that is what was

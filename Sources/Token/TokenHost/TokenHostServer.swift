@@ -1,5 +1,6 @@
 import ClusterModel
 import Glibc
+import PKCS11
 import RingLink
 import TokenHostLink
 import TokenOperations

@@ -1,4 +1,5 @@
 import ClusterModel
+import PKCS11
 
 // Many network modules connect only in C_Initialize, and stay dead after their HSM has restarted. Other threads may be
 // inside the module, so only a new process can initialize it again. That ends the applications' sessions on this route,

@@ -1,4 +1,5 @@
 import ClusterModel
+import PKCS11
 import RingLink
 import Testing
 import WireFormat

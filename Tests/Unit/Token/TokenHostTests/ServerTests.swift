@@ -1,5 +1,6 @@
 import ClusterModel
 import Foundation
+import PKCS11
 import Synchronization
 import Testing
 

@@ -1,5 +1,6 @@
 import ClusterModel
 import Failover
+import PKCS11
 import Testing
 import TokenOperations
 

@@ -74,6 +74,7 @@ package enum NodeLinkLimits {
 // Sendable: the two variables are used only under the link's lock, and the rest is immutable or synchronized.
 final class LinkCall: @unchecked Sendable {
     let number: UInt64
+    let begunAt: Int64
     private(set) var sentAt: Int64
     /// Nil if the gateway owes the response. Closing a channel moves its calls, so no open call has a reused address.
     private var channel: ObjectIdentifier?
@@ -87,6 +88,7 @@ final class LinkCall: @unchecked Sendable {
         self.expiry = expiry
         self.number = number
         self.sentAt = sentAt
+        begunAt = sentAt
     }
 
     func isOn(_ other: LinkChannel?) -> Bool { channel == other.map { ObjectIdentifier($0) } }

@@ -46,7 +46,6 @@ extension NodeLink {
 package struct NodeCall: Sendable {
     let link: NodeLink
     let call: LinkCall
-    let begunAt: Int64 = RingClock.now()
 }
 
 /// All links of an application. Safe to use from any thread.
@@ -279,8 +278,13 @@ package final class NodeLinks: Sendable {
         if let link = calls.first?.link, calls.allSatisfy({ $0.link === link }) {
             return link.wait(for: calls.map { $0.call }, until: end)
         }
+        return poll(beside: calls, until: end) { calls.firstIndex { poll($0) } }
+    }
+
+    /// Repeats `look` while these calls are in flight, until it returns something; nil if `end` comes first.
+    package func poll<Value>(beside calls: [NodeCall], until end: Int64, _ look: () -> Value?) -> Value? {
         while true {
-            if let position = calls.firstIndex(where: { poll($0) }) { return position }
+            if let value = look() { return value }
             guard RingClock.now() < end else { return nil }
             pause(beforePolling: calls, until: end)
         }
@@ -289,11 +293,12 @@ package final class NodeLinks: Sendable {
     /// A thread can block on only one link, so it has to poll for the other replies of a compared or hedged call. This
     /// waits for the last of the calls, but for at most an eighth of its age. A comparison needs that reply anyway, and
     /// a hedge is the likelier one to arrive.
-    package func pause(beforePolling calls: [NodeCall], until end: Int64) {
+    private func pause(beforePolling calls: [NodeCall], until end: Int64) {
         guard let last = calls.last else { return _ = usleep(Self.pollMicroseconds) }
         let now: Int64 = RingClock.now()
         let pause: Int64 = min(
-            max((now - last.begunAt) / 8, Int64(Self.pollMicroseconds) * 1_000), Self.longestPollNanoseconds)
+            max((now - last.call.begunAt) / 8, Int64(Self.pollMicroseconds) * 1_000),
+            Self.longestPollNanoseconds)
         _ = last.link.wait(for: [last.call], until: min(end, now + pause))
     }
 

@@ -61,7 +61,7 @@ package struct JournalReader<Value: Versioned>: Sendable {
     }
 
     /// Changes whenever `update` would read the file again. Nil if there is no such file.
-    package static func fingerprint(of path: String) -> [Int]? {
+    private static func fingerprint(of path: String) -> [Int]? {
         var status: stat = stat()
         return stat(path, &status) == 0 ? fingerprint(status) : nil
     }
@@ -119,14 +119,16 @@ package struct JournalReader<Value: Versioned>: Sendable {
 }
 
 extension JournalReader<Directory> {
-    /// The file with a node's directory. An older node publishes no journal.
-    package static func path(runDirectory: String) -> String {
-        let journal: String = runDirectory + "/" + PulsePage.journalFileName
-        let isMissing: Bool = access(journal, F_OK) != 0 && errno == ENOENT
-        return isMissing ? runDirectory + "/" + PulsePage.directoryFileName : journal
+    /// Reads a node's directory. An older node publishes no journal.
+    @discardableResult package mutating func update(runDirectory: String) -> JournalOutcome {
+        let outcome: JournalOutcome = update(from: runDirectory + "/" + PulsePage.journalFileName)
+        guard outcome == .unreadable(ENOENT) else { return outcome }
+        return update(from: runDirectory + "/" + PulsePage.directoryFileName)
     }
 
-    @discardableResult package mutating func update(runDirectory: String) -> JournalOutcome {
-        update(from: Self.path(runDirectory: runDirectory))
+    /// Changes whenever `update(runDirectory:)` would read a file again.
+    package static func fingerprint(runDirectory: String) -> [Int]? {
+        fingerprint(of: runDirectory + "/" + PulsePage.journalFileName)
+            ?? fingerprint(of: runDirectory + "/" + PulsePage.directoryFileName)
     }
 }

@@ -182,12 +182,11 @@ final class ClusterNetwork: HostTransport, DirectorySource {
         if calls.count == pending.count {
             return links.wait(for: calls, until: end).map { ($0, answer(calls[$0])) }
         }
-        while true {
+        return links.poll(beside: calls, until: end) { () -> (position: Int, answer: HostAnswer)? in
             for (position, one) in pending.enumerated() {
                 if let answer = poll(one) { return (position, answer) }
             }
-            guard RingClock.now() < end else { return nil }
-            links.pause(beforePolling: calls, until: end)
+            return nil
         }
     }
 

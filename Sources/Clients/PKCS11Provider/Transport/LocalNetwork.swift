@@ -92,11 +92,11 @@ final class LocalNetwork: HostTransport, DirectorySource {
 
     /// Another file, length or time of writing is another epoch.
     func checkDirectory() {
-        guard let fingerprint = JournalReader<Directory>.fingerprint(of: directoryPath) else { return }
+        guard let fingerprint = JournalReader<Directory>.fingerprint(runDirectory: runDirectory) else {
+            return
+        }
         polledEpoch.store(UInt64(truncatingIfNeeded: fingerprint.hashValue), ordering: .relaxed)
     }
-
-    private var directoryPath: String { JournalReader<Directory>.path(runDirectory: runDirectory) }
 
     func directory() -> Directory? {
         let (outcome, read) = journal.withLock { ($0.update(runDirectory: runDirectory), $0.value) }
@@ -114,7 +114,7 @@ final class LocalNetwork: HostTransport, DirectorySource {
     /// Says once why there is no token, until there is one.
     private func missed(_ reason: String) -> Directory? {
         if !isMissed.exchange(true, ordering: .relaxed), !isQuiet {
-            Notice.failure("\(directoryPath) \(reason).")
+            Notice.failure("The key directory in \(runDirectory) \(reason).")
         }
         return nil
     }

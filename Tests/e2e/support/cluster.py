@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -38,24 +39,34 @@ MODULES = {
 # NSS runs 10,000 rounds of PBKDF2 for each secret attribute whenever a stored key is used. An HSM has processors of
 # its own, but these tokens would take those of the nodes and front ends.
 NSS_VARIABLES = {"NSS_MAX_MP_PBE_ITERATION_COUNT": "1"}
-# The vendor rules and presets that affect the generation of a transport key. Tokens with them start without one.
+# The vendor rules that affect the generation of a transport key. Tokens with them start without one.
 TRANSPORT_KEY_RULES = {
     "always-modifiable",
     "always-private",
-    "aws",
     "full",
     "generate-only",
-    "nethsm",
     "no-rsa3072",
     "other-defaults",
     "strict-attributes",
     "unique-id",
-    "wolf",
 }
 # A proxy listens this far above the port that it forwards to.
 PROXY_OFFSET = 50
 # A node that takes longer to report its status counts as unreachable.
 STATUS_SECONDS = 5
+
+
+def expand(rules):
+    """The vendor rules that a list of rules and presets stands for, according to the fault module's header."""
+    header = (REPOSITORY / "Tests/Support/FaultyModule/RuleNames.h").read_text()
+    names = dict(re.findall(r'X\((\w+), "(\S+)"', header))
+    for macro, body in re.findall(r"#define (\w+_RULES) (.*)", header):
+        header = header.replace(macro, body)
+    presets = {
+        preset: {names[rule] for rule in re.findall(r"BIT\((\w+)\)", bits)}
+        for preset, bits in re.findall(r'\{"(\S+)", (.*)\},', header)
+    }
+    return {rule for word in rules.split() for rule in presets.get(word, [word])}
 
 
 @dataclass
@@ -150,7 +161,7 @@ class Cluster(ExitStack):
             self._start_opencryptoki()
         # A test that starts the cluster itself may need unused tokens.
         if settings.start and settings.hsm == "softhsm":
-            names = [name for name in self.tokens if TRANSPORT_KEY_RULES.isdisjoint(self.rules.get(name, "").split())]
+            names = [name for name in self.tokens if TRANSPORT_KEY_RULES.isdisjoint(expand(self.rules.get(name, "")))]
             cache.place_enrolled_tokens(self, names)
         if settings.faults or self.rules:
             shutil.copy(cache.fault_module(), self.fault_module)

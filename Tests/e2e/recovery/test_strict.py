@@ -58,3 +58,18 @@ def test_restore_skips_an_hsm_without_the_curve(cluster):
     cluster.order("hsm-c", "vendor no-p384")
     (key,) = cluster.json("backups", "restore", "cluster.backup", "--only", "signer", *shares)["keys"]
     assert (key["failed"], key["result"]) == (False, "verified on hsm-a, hsm-b")
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(NAMES, ""))
+def test_restore_repeats_an_import_that_fails_once(cluster):
+    shares = enrol_recovery_key(cluster, "vault")
+    cluster.json("keys", "generate", "escrow", "--type=aes256")
+    wait_for("the wrapped key", lambda: not cluster.json("backup", "cluster.backup")["excluded"])
+    with connected(cluster) as application:
+        application.destroy("escrow")
+    cluster.json("keys", "purge", "escrow", "--yes")
+    wait_for("the destruction", lambda: cluster.call("/v1/key-states")[1] == [])
+    cluster.order("hsm-b", "C_UnwrapKey 0x5 once")
+    (key,) = cluster.json("backups", "restore", "cluster.backup", "--only", "escrow", *shares)["keys"]
+    assert (key["failed"], key["result"]) == (False, "verified on hsm-a, hsm-b")

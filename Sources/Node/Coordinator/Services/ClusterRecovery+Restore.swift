@@ -9,6 +9,10 @@ import WireFormat
 // repeats the proof from the key's generation.
 
 extension ClusterRecovery {
+    /// An import can fail once while another node's token host uses the same token. SoftHSM, for example, does not
+    /// keep one process from reading an object that another is still writing.
+    private static let importAttempts: Int = 3
+
     func restoreKey(_ request: RestoreKey, requestID id: RequestID) async throws(ManagementError)
         -> KeyLifecycleInfo
     {
@@ -55,7 +59,12 @@ extension ClusterRecovery {
                 problems.append(node.catalog.sealingProblem(of: name) ?? "\(name) cannot hold sealed keys")
                 continue
             }
-            if let failure = await place(key, generated, copy, on: name, becomesSource: becomesSource) {
+            var failure: EndpointFailure?
+            for _ in 0..<Self.importAttempts {
+                failure = await place(key, generated, copy, on: name, becomesSource: becomesSource)
+                guard failure?.mayPass == true else { break }
+            }
+            if let failure {
                 if failure.returnValue.map(CKR.mayShowLackOfCapability) == true {
                     unsupported.append("\(name): \(failure.detail)")
                 } else {
@@ -125,5 +134,13 @@ extension ClusterRecovery {
             }
             return error
         }
+    }
+}
+
+extension EndpointFailure {
+    /// Whether the HSM has answered with an error that says nothing about the key or about its own rules.
+    fileprivate var mayPass: Bool {
+        [.returnValue, .invalidRequest, .keyNotFound].contains(kind) && !isPolicyRefusal
+            && returnValue.map(CKR.mayShowLackOfCapability) != true
     }
 }

@@ -44,7 +44,7 @@ package enum HSMRestriction: String, Hashable, Sendable, CaseIterable {
         case .noOAEPWithSHA1: "keys can be exchanged only with HSMs that support RSA-OAEP with SHA-256"
         case .alwaysPrivate: "public keys are created as private objects"
         case .alwaysModifiable: "replicas and the transport key remain modifiable"
-        case .noCopy: "a key can be adopted only if this HSM can wrap and unwrap it"
+        case .noCopy: "an adopted key that this HSM cannot wrap and unwrap needs its original"
         case .noWrapWithDecrypt: "a key cannot have both CKA_WRAP and CKA_DECRYPT on this HSM"
         case .uniqueID: "the cluster does not need duplicate IDs"
         case .noTokenKeys: "no key can be generated on this HSM"

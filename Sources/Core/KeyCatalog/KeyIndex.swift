@@ -10,6 +10,8 @@ package struct KeyIndex: Sendable {
     private(set) var masterLabels: Set<OperationID> = []
     /// The adopted keys that have no source.
     package private(set) var dependentOnOriginals: Set<OperationID> = []
+    /// The keys that are suspended or compromised, or were compromised when they were destroyed.
+    package private(set) var distrusted: Set<OperationID> = []
     /// How many keys applications can see at least one half of.
     private(set) var shown = 0
     /// Those keys by their numbers, except the cluster's own.
@@ -27,6 +29,11 @@ package struct KeyIndex: Sendable {
             dependentOnOriginals.insert(new.operation)
         } else if old?.adopted != nil {
             dependentOnOriginals.remove(new.operation)
+        }
+        if new.lifecycle?.state == .compromised || new.keyState == .suspended {
+            distrusted.insert(new.operation)
+        } else if old?.lifecycle != nil {
+            distrusted.remove(new.operation)
         }
         masterKeys.remove(new.operation)
         masterLabels.remove(new.operation)

@@ -35,6 +35,7 @@ package struct Condition: Hashable, Sendable, Codable {
         case verificationOverdue = "verification-overdue"
         case keysAtRisk = "keys-at-risk"
         case keysNotRedundant = "keys-not-redundant"
+        case keysHandedOver = "keys-handed-over"
         case labelConflict = "label-conflict"
         case masterKeyInactive = "master-key-inactive"
         case rotationDue = "rotation-due"

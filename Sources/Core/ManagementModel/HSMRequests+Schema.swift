@@ -21,6 +21,8 @@ extension TokenObject: DocumentedType {
         .member(
             "differences", "How the token and the partition differ. An adoption lists those that remain."),
         .member("detail", "A master key's check value, or why an object is left out or not redundant."),
+        .member(
+            "count", "In a survey, the number of objects with this name if there are several.", .minimum(2)),
     ]
 }
 

@@ -64,6 +64,8 @@ package struct TokenObject: Hashable, Sendable, Codable {
     package var differences: [ObjectDifference]?
     /// The check value of a master key, or why an object is left out or stays on one HSM.
     package var detail: String?
+    /// Set in a survey if several objects have this type, label and CKA_ID.
+    package var count: Int?
 
     package init(type: Kind, label: String, id: String, adopted: Bool) {
         self.type = type

@@ -121,7 +121,7 @@ package struct MasterKeyStatus: Hashable, Sendable, Codable {
     package var credentials: Int?
     /// True for the factory key of a supplier's cards, which never becomes the active one.
     package var factoryKey: Bool?
-    /// Set if it was adopted with fewer replicas than its key store requires.
+    /// Set if it was adopted with fewer replicas than its key store requires, or has left in a hand-over.
     package var minimumReplicas: Int?
     /// What the HSMs' policies mean for this key.
     package var notes: [String]?

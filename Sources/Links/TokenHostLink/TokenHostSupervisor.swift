@@ -441,13 +441,15 @@ package final class TokenHostSupervisor: @unchecked Sendable {
 
     // MARK: - Stopping
 
+    private static let stopReason: String = "the node is stopping, or the endpoint was changed or removed"
+
     private func end(killHost: Bool, completion: @escaping @Sendable () -> Void) {
         if case .stopped = phase { return completion() }
         if case .ending(let ending) = phase, ending.isFinal {
             return stopHandlers.append(completion)
         }
         stopHandlers.append(completion)
-        calls.failAll(EndpointFailure(.tokenHostLost, detail: "the node is stopping"))
+        calls.failAll(EndpointFailure(.tokenHostLost, detail: Self.stopReason))
         var process = child ?? ServingLock.holder(configuration.lockPath)
         switch phase {
         case .greeting(let link), .serving(let link):
@@ -458,7 +460,7 @@ package final class TokenHostSupervisor: @unchecked Sendable {
         case .seeking, .stopped: break
         }
         guard killHost, let process else { return finishStopping() }
-        terminate(process, "the node is stopping", signal: SIGTERM, isFinal: true)
+        terminate(process, Self.stopReason, signal: SIGTERM, isFinal: true)
     }
 
     private func finishStopping() {

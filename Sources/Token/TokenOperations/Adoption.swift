@@ -1,5 +1,6 @@
 // Takes over objects of other applications. The original is never modified: the cluster's replica is a copy on the same
-// token with a label and CKA_ID of its own, so an application that is connected directly keeps working.
+// token with a label and CKA_ID of its own, so an application that is connected directly keeps working. Where the HSM
+// makes no copy, an `OriginalReference` takes its place.
 
 import ClusterModel
 import PKCS11
@@ -23,10 +24,10 @@ extension TokenOperator {
 
     /// - Parameter choices: A secret key with each proof to try.
     func describe(
-        _ foreign: ForeignObject, challenge: [UInt8], options: DescriptionOptions?,
+        _ object: ObjectHandle, named foreign: ForeignObject, challenge: [UInt8],
+        options: DescriptionOptions?,
         choices: (ApplicationKey) -> [ApplicationKey]
     ) throws -> HSMReply {
-        let object = try foreignObject(foreign.name, ObjectClass(rawValue: UInt(foreign.objectClass)))
         let attributes: [ObjectAttribute] = try portableAttributes(of: object, class: foreign.objectClass)
         guard foreign.hasSecret else {
             return .publicObject(attributes.filter { Self.publicTypes.contains($0.type) })
@@ -53,8 +54,13 @@ extension TokenOperator {
         key.template += attributes.filter {
             [CKA.ID, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE, CKA.ALLOWED_MECHANISMS].contains($0.type)
         }
-        if options?.triesCopy == true, !isExtractable {
-            try session.destroyObject(twin(of: object, as: key, isExtractable: false))
+        if options?.triesCopy == true {
+            guard
+                let copy = try unlessPolicyRefuses({
+                    try twin(of: object, as: key, isExtractable: isExtractable)
+                })
+            else { throw EndpointFailure(.keyNotExtractable, detail: "the HSM does not copy this key") }
+            try session.destroyObject(copy)
         }
         guard let pair = kind.pair else {
             // The provider could compute the check value only while the key may encrypt in ECB mode.
@@ -118,8 +124,15 @@ extension TokenOperator {
             }
         }
         if try finishReplica(.application(specification), create: copy) { return true }
-        _ = try copy()
-        return false
+        guard try unlessPolicyRefuses(copy) == nil else { return false }
+        let objectClass: UInt64 = specification.key.kind?.isPair == true ? CKO.PRIVATE_KEY : CKO.SECRET_KEY
+        return try refer(
+            to: ForeignObject(objectClass: objectClass, name: foreign), as: specification.identity,
+            label: specification.label
+        ) { attributes in
+            let wanted: [ObjectAttribute] = specification.key.effectiveTemplate
+            return (specification.key.kind?.uses ?? []).allSatisfy { attributes.flag($0) || !wanted.flag($0) }
+        }
     }
 
     /// Copies a foreign master key to a replica; true if the replica already existed.
@@ -140,8 +153,11 @@ extension TokenOperator {
         }
         guard try finishReplica(.master(specification), create: copy), let existing = try adopt(specification)
         else {
-            _ = try copy()
-            return false
+            guard try unlessPolicyRefuses(copy) == nil else { return false }
+            return try refer(
+                to: ForeignObject(objectClass: CKO.SECRET_KEY, name: foreign), as: specification.identity,
+                label: specification.label
+            ) { KeyUsage(permittedBy: $0).isSuperset(of: specification.usage) }
         }
         try align(existing, with: specification, replacement: copy)
         return true

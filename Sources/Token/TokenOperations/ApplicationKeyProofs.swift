@@ -25,7 +25,7 @@ extension TokenOperator {
         _ specification: ObjectSpecification, challenge: [UInt8]
     ) throws -> (KeyProof, [ObjectAttribute]) {
         let kind = try specification.kind()
-        let keys = try objects(specification, needsLabel: false)
+        let keys = try objects(specification, needsLabel: false, orOriginal: true)
         guard !keys.isEmpty else { return (try absent(specification), []) }
         guard kind.isPair else {
             let proofs = try keys.map { try secretProof($0, kind, specification.key, challenge) }

@@ -115,10 +115,9 @@ extension TokenOperator {
     /// Brings the key in; true when it stood there already. Whether that one is the same key is for its proof to say.
     func importObject(_ specification: ObjectSpecification, _ wrapped: WrappedKey) throws -> Bool {
         func create() throws -> ObjectHandle { try unwrapReplica(.application(specification), wrapped) }
-        if try finishReplica(.application(specification), create: create),
-            try adoptObject(specification) != nil
-        {
-            return true
+        if try finishReplica(.application(specification), create: create) {
+            try restrictOrReplace(.application(specification), create: create)
+            if try adoptObject(specification) != nil { return true }
         }
         let key = try create()
         // Another node's import may have come in between: leave one object (see ImportKey.swift).
@@ -146,17 +145,20 @@ extension TokenOperator {
     // MARK: Finding
 
     /// The token objects of the secret key or private half.
-    func objects(_ specification: ObjectSpecification, isExpected: Bool = true, needsLabel: Bool = true)
+    func objects(
+        _ specification: ObjectSpecification, isExpected: Bool = true, needsLabel: Bool = true,
+        orOriginal: Bool = false
+    )
         throws -> [ObjectHandle]
     {
         try replicas(
             of: specification.identity, [specification.key.publicTemplateWasAsked ? .privateKey : .secretKey],
-            isExpected: isExpected, needsLabel: needsLabel)
+            isExpected: isExpected, needsLabel: needsLabel, orOriginal: orOriginal)
     }
 
     /// One of them: of several, one that may be wrapped.
     func existingObject(_ specification: ObjectSpecification) throws -> ObjectHandle {
-        let found = try objects(specification, needsLabel: false)
+        let found = try objects(specification, needsLabel: false, orOriginal: true)
         guard let first = found.first else {
             throw EndpointFailure(
                 .keyNotFound,

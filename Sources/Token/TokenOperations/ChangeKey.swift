@@ -7,7 +7,7 @@ extension TokenOperator {
     /// Sets CKA_EXTRACTABLE to false on the key `identity`, and reads it back.
     func restrict(identity: [UInt8]) throws {
         let keys = try replicas(of: identity, [.secretKey, .privateKey])
-        guard !keys.isEmpty else {
+        guard try !keys.isEmpty || !references(to: identity).isEmpty else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")
         }
@@ -36,6 +36,12 @@ extension TokenOperator {
                 DecoratedLabel.plain(ReplicaLabel.original(found)) == DecoratedLabel.plain(label)
             else { continue }
             try session.destroyObject(key)
+            count += 1
+        }
+        guard count == 0 else { return count }
+        for (object, target) in try references(to: identity)
+        where target.replicaLabel == DecoratedLabel.plain(label) {
+            try session.destroyObject(object)
             count += 1
         }
         return count

@@ -71,7 +71,7 @@ extension TokenOperator {
         guard
             let object = try found.first(where: {
                 try session.attribute(.label, of: $0).map(ReplicaLabel.original) == forgotten.label
-            })
+            }) ?? referencedOriginals(listedAs: forgotten, [.secretKey, .privateKey]).first
         else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key labelled '\(forgotten.label)' with that CKA_ID")

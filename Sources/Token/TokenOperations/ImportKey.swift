@@ -18,8 +18,9 @@ extension TokenOperator {
                 detail: "import: the wrapped key is not \(specification.algorithm.displayName)")
         }
         func create() throws -> ObjectHandle { try unwrapReplica(.master(specification), wrapped) }
-        guard try finishReplica(.master(specification), create: create),
-            let existing = try adopt(specification)
+        let exists: Bool = try finishReplica(.master(specification), create: create)
+        if exists { try restrictOrReplace(.master(specification), create: create) }
+        guard exists, let existing = try adopt(specification)
         else { return try yield(create(), specification) }
         var probe = specification
         probe.isExtractable = false

@@ -14,6 +14,8 @@ struct Inventory {
         var object: KeyObject?
         /// Orders the reads.
         var sequence = 0
+        /// If this is set, `object` is the replica that the reference stands for.
+        var reference: OriginalReference?
 
         func isListed(labelPrefix: String) -> Bool {
             guard let label = object?.label, !label.hasPrefix(TrialRun.label) else { return false }
@@ -62,6 +64,9 @@ struct Inventory {
     /// The latest complete listings, each with the value of `reads` when it began.
     var listings: [(id: Identifier128, start: Int)] = []
 
+    /// A copy of `TokenCache.brokenReferences` for the current scan.
+    var brokenReferences: Set<[UInt8]> = []
+
     var unread: Int { recent.count + backlog.count }
 
     func nextRoutineRead(prefersMasterKey: Bool) -> ObjectHandle? {
@@ -75,12 +80,15 @@ struct Inventory {
 
     /// The keys with the cluster's labels, and other secret keys whose CKA_ID has the cluster's form: a supplier's key
     /// can have any label. Of those, none is listed whose CKA_ID is listed already. It could be a copy that an operator
-    /// made, which the leader would destroy as a duplicate.
+    /// made, which the leader would destroy as a duplicate. The same holds for a reference to an original.
     private var keys: [ObjectHandle: KeyObject] {
-        var keys = entries.compactMapValues { $0.isListed(labelPrefix: KeyLabel.prefix) ? $0.object : nil }
+        var keys = entries.compactMapValues {
+            $0.isListed(labelPrefix: KeyLabel.prefix) && $0.reference == nil ? $0.object : nil
+        }
         let others = entries.filter { handle, entry in
             keys[handle] == nil && entry.objectClass == .secretKey
                 && entry.object.flatMap { KeyIdentity(bytes: $0.identity) } != nil
+                && (entry.reference == nil || !brokenReferences.contains(entry.object?.identity ?? []))
         }
         guard !others.isEmpty else { return keys }
         var identities = Set(keys.values.map(\.identity))
@@ -132,7 +140,9 @@ extension TokenOperator {
                 guard !inventory.entries.values.contains(where: { $0.object?.identity == identity }) else {
                     continue
                 }
-                for identifier in ReplicaIdentifier.alternatives(to: identity) where Inventory.now < end {
+                let reference: [UInt8] = OriginalReference.identifier(of: identity)
+                for identifier in ReplicaIdentifier.alternatives(to: identity) + [reference]
+                where Inventory.now < end {
                     try search(Template { $0[.id] = identifier }, &inventory) { _ in false }
                 }
             }
@@ -142,8 +152,35 @@ extension TokenOperator {
                 guard let handle = inventory.nextRoutineRead(prefersMasterKey: turn == 0) else { break }
                 try read(handle, &inventory)
             }
+            checkReferences(&inventory, confirming: query.identities, until: end)
             return inventory.update(for: query)
         }
+    }
+
+    /// Follows the references whose original is no longer listed, and those that the leader is about to give up.
+    private func checkReferences(
+        _ inventory: inout Inventory, confirming doubted: [[UInt8]], until end: Duration
+    ) {
+        let references: [Inventory.Entry] = inventory.entries.values.filter { $0.reference != nil }
+        guard !references.isEmpty else { return }
+        let listed: Set<ForeignKey> = Set(
+            inventory.entries.values.compactMap(\.name).filter(\.hasSecret).map(\.name))
+        let broken: Set<[UInt8]> = cache.brokenReferences.withLock { $0 }
+        for entry in references where Inventory.now < end {
+            guard let identity = entry.object?.identity, let target = entry.reference else { continue }
+            let name: ForeignKey = ForeignKey(
+                label: DecoratedLabel.withoutSuffix(target.original.label), identity: target.original.identity
+            )
+            guard
+                broken.contains(identity)
+                    ? doubted.contains(identity) : inventory.unread == 0 && !listed.contains(name)
+            else { continue }
+            // An error leaves the reference as it was, and does not keep the other keys from being reported.
+            if let original = try? referencedOriginal(of: identity, target.objectClass) {
+                try? read(ObjectHandle(number: original.number), &inventory)
+            }
+        }
+        inventory.brokenReferences = cache.brokenReferences.withLock { $0 }
     }
 
     /// The secret keys whose label starts with `labelPrefix`, and the secret and private keys of applications.
@@ -301,6 +338,16 @@ extension TokenOperator {
             attributes = try session.attributes(of: handle, wanted(objectClass).map(\.type))
         }
         var entry = Inventory.Entry(objectClass: attributes[.objectClass])
+        if let identity: [UInt8] = attributes[.id].flatMap(OriginalReference.identity(of:)),
+            let reference: OriginalReference = attributes[.label].flatMap(OriginalReference.init(label:)),
+            reference.replicaLabel.utf8.count <= EndpointLimits.attributeBytes
+        {
+            entry.reference = reference
+            entry.object = KeyObject(
+                label: reference.replicaLabel, identity: identity, algorithm: nil, isSensitive: true,
+                isExtractable: false)
+            return entry
+        }
         note(attributes[.id] ?? [], isInUse: true)
         let (label, identity) = (
             attributes[.label] ?? "", ReplicaIdentifier.identity(of: attributes[.id] ?? [])

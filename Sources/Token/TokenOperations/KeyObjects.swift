@@ -22,7 +22,7 @@ extension TokenOperator {
     /// An import that was repeated while the token did not yet show the first object leaves two of them. They
     /// count as one when they prove to be the same key; of those, one that may be wrapped is preferred.
     func secretKey(identity: [UInt8], algorithm: KeyAlgorithm?, isExpected: Bool) throws -> ObjectHandle? {
-        let keys = try replicas(of: identity, isExpected: isExpected)
+        let keys = try replicas(of: identity, isExpected: isExpected, orOriginal: isExpected)
         guard let key = keys.first else { return nil }
         if let algorithm { try demand(key, is: algorithm, identity: identity) }
         guard keys.count > 1 else { return key }
@@ -82,6 +82,19 @@ extension TokenOperator {
         -> Result
     {
         try withTemporary(object, unless: { _ in false }, body)
+    }
+
+    /// The template of an AES key that only stores its CKA_ID and label. Some HSMs store nothing but keys.
+    static func unusableKey(identifier: [UInt8]) -> Template {
+        Template {
+            $0[.token] = true
+            $0[.private] = true
+            $0[.sensitive] = true
+            $0[.extractable] = false
+            $0[.id] = identifier
+            $0[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
+            for (permission, _) in KeyUsage().permissions { $0[permission] = false }
+        }
     }
 
     /// Whether a wrapping key may outlast its replication.

@@ -26,7 +26,7 @@ extension TokenOperator {
 
     /// The proof of the key `identity`. Several objects with that identity must all be the same key.
     func proof(identity: [UInt8], algorithm: KeyAlgorithm, challenge: [UInt8]) throws -> KeyProof {
-        let keys = try replicas(of: identity)
+        let keys = try replicas(of: identity, orOriginal: true)
         guard let first = keys.first else {
             throw EndpointFailure(
                 .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")

@@ -20,7 +20,8 @@ extension TokenOperator {
     }
 
     /// The token objects with this class, label and CKA_ID. The label may lack a vendor's suffix.
-    func nativeObjects(_ object: ForeignObject) throws -> [ObjectHandle] {
+    /// - Parameter bindsValue: The handles also become invalid if they pass to another key with the same name.
+    func nativeObjects(_ object: ForeignObject, bindsValue: Bool = false) throws -> [ObjectHandle] {
         let (name, objectClass): (ForeignKey, ObjectClass) = (
             object.name, ObjectClass(rawValue: UInt(object.objectClass))
         )
@@ -39,7 +40,21 @@ extension TokenOperator {
                 if !name.identity.isEmpty { $0[.id] = name.identity }
             }
             return try session.findTokenObjects(matching: template, limit: Limits.foundObjects) {
-                session, found throws(PKCS11Error) in try session.attributes(of: found, sized: read)
+                session, found throws(PKCS11Error) in
+                var identity: Template = try session.attributes(of: found, sized: read)
+                guard bindsValue, objectClass == .secretKey || identity[.keyType] == .rsa else {
+                    return identity
+                }
+                let value: AttributeKey<[UInt8]> = objectClass == .secretKey ? .checkValue : .modulus
+                do throws(PKCS11Error) {
+                    identity[value] = try session.attribute(value, of: found).flatMap {
+                        $0.isEmpty ? nil : $0
+                    }
+                } catch {
+                    // Not every HSM has a check value.
+                    if error.isTransient { throw error }
+                }
+                return identity
             }.filter { $0.identity[.id] ?? [] == name.identity && hasLabel($0) }
         }
         var found: [ObjectHandle] = try search(byLabel: true)
@@ -52,6 +67,7 @@ extension TokenOperator {
         // Scans name a replica of another catalog by its identity, whichever CKA_ID it has.
         if found.isEmpty, KeyIdentity(bytes: name.identity) != nil, object.hasSecret {
             found = try replicas(of: name.identity, [objectClass]).filter(hasLabel)
+            if found.isEmpty, !bindsValue { found = try referencedOriginals(listedAs: name, [objectClass]) }
         }
         return found
     }

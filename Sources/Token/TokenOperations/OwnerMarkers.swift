@@ -73,14 +73,10 @@ extension TokenOperator {
             $0[.private] = true
             $0[.label] = OwnerMarker.label
         }
-        var key = data
+        var key: Template = Self.unusableKey(identifier: marker.bytes)
+        key[.label] = OwnerMarker.label
         data[.objectClass] = .data
         data[.value] = marker.bytes
-        key[.id] = marker.bytes
-        key[.valueLength] = UInt(KeyAlgorithm.aes256.keyBytes)
-        key[.sensitive] = true
-        key[.extractable] = false
-        for (permission, _) in KeyUsage().permissions { key[permission] = false }
         return try succeeds {
             _ = try session.createObject(data)
             return true

@@ -50,10 +50,12 @@ extension Session {
 
 extension TokenOperator {
     /// The token objects of a key, under any of its CKA_IDs.
-    /// - Parameter isExpected: If false, only alternatives that this token host has seen are searched for.
+    /// - Parameters:
+    ///   - isExpected: If false, only alternatives that this token host has seen are searched for.
+    ///   - orOriginal: Also follows an `OriginalReference`. The caller must not change or destroy the result.
     func replicas(
         of identity: [UInt8], _ classes: [ObjectClass] = [.secretKey], isExpected: Bool = true,
-        needsLabel: Bool = true
+        needsLabel: Bool = true, orOriginal: Bool = false
     )
         throws -> [ObjectHandle]
     {
@@ -66,7 +68,8 @@ extension TokenOperator {
         for identifier in alternatives where isExpected && found.isEmpty && !known.contains(identifier) {
             found = try objects(withAlternative: identifier, classes)
         }
-        return found
+        guard found.isEmpty, orOriginal else { return found }
+        return try classes.compactMap { try referencedOriginal(of: identity, $0) }
     }
 
     /// Creates a replica under the first of the key's CKA_IDs that the token accepts.

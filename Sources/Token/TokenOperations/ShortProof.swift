@@ -89,10 +89,10 @@ extension TokenOperator {
         switch replica {
         case .master(let identity, let algorithm):
             guard let algorithm else { return [] }
-            found = try replicas(of: identity).map { try masterObject($0, algorithm) }
+            found = try replicas(of: identity, orOriginal: true).map { try masterObject($0, algorithm) }
         case .application(let object):
             guard case .blockCipher(let algorithm) = try object.kind().descriptor.proof else { return [] }
-            found = try objects(object).map { try masterObject($0, algorithm) }
+            found = try objects(object, orOriginal: true).map { try masterObject($0, algorithm) }
         }
         cache.provedObjects.withLock { objects in
             if objects.count >= MasterObject.kept { objects = [:] }

@@ -43,6 +43,9 @@ package final class TokenCache: Sendable {
     let inventory = Mutex(Inventory())
     /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.
     let alternativeIdentifiers = Mutex<[[UInt8]: Set<[UInt8]>]>([:])
+    /// The keys whose `OriginalReference` led to no original when it was last followed. Each search for the original
+    /// renews its entry.
+    let brokenReferences: Mutex<Set<[UInt8]>> = Mutex([])
     /// The token had no room for an object. Cleared when a trial has stored one.
     let wasFull = Atomic(false)
     private let expiry = Mutex(Expiry())

@@ -207,17 +207,18 @@ package final class TokenOperator {
         case .tryKey(let trial): return try namingCrash(KeyTrial(self, trial).run)
         case .listForeign: return .hsm(.foreignObjects(try listForeign()))
         case .describeForeign(let object, let challenge, let use, let mayChoose, let options):
+            let handle: ObjectHandle = try foreignObject(
+                object.name, ObjectClass(rawValue: UInt(object.objectClass)))
             return .hsm(
-                try describe(object, challenge: challenge, options: options) { key in
+                try describe(handle, named: object, challenge: challenge, options: options) { key in
                     guard mayChoose == true else {
                         var chosen: ApplicationKey = key.proved(by: use)
                         chosen.proofMechanism = options?.proofMechanism
                         return [chosen]
                     }
                     // The results of a master key are checked with its proof, which has to be the usual one.
-                    let isRestricted: Bool =
-                        key.template.value(CKA.ALLOWED_MECHANISMS) != nil && !KeyLabel.names(key.template)
-                    return key.proofChoices + (options != nil && isRestricted ? key.permittedProofs : [])
+                    let mayDiffer: Bool = options != nil && !KeyLabel.names(key.template)
+                    return key.proofChoices + (mayDiffer ? key.permittedProofs : [])
                 })
         case .native(let request): return .hsm(.native(try carryOut(request)))
         case .adoptObject(let specification, let foreign):

@@ -23,6 +23,20 @@ extension TokenOperator {
         return true
     }
 
+    /// Makes the existing objects of a replica non-extractable if it has to be, and replaces those that the HSM does
+    /// not modify.
+    func restrictOrReplace(_ replica: ReplicaSpecification, create: () throws -> ObjectHandle) throws {
+        guard !replica.isExtractable else { return }
+        let existing: [ObjectHandle] = try objects(of: replica, isExpected: false)
+        let fixed: [ObjectHandle] = try existing.filter { object in
+            try unlessPolicyRefuses { try restrict(object) } == nil
+        }
+        guard !fixed.isEmpty else { return }
+        try replace(
+            fixed, among: existing, replica, challenge: session.randomBytes(Self.adoptionChallengeBytes),
+            create: create)
+    }
+
     func objects(of replica: ReplicaSpecification, isExpected: Bool = true) throws -> [ObjectHandle] {
         switch replica {
         case .master(let key): try replicas(of: key.identity, isExpected: isExpected)

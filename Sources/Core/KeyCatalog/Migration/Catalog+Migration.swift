@@ -205,6 +205,18 @@ extension Catalog {
     }
 }
 
+extension Catalog {
+    /// The endpoint with whose hand-over the key's last replica has left the cluster. That is no fault.
+    package func recipient(of key: ManagedKey) -> EndpointName? {
+        guard key.hasLostAllReplicas, !key.isInternal,
+            let last: KeyEvent = history(of: key).last(where: { $0.kind == .detached || $0.kind == .lost }),
+            last.kind == .detached, let endpoint: EndpointRecord = endpoints[EndpointName(last.subject)],
+            endpoint.reason == HandOver.finishedReason || endpoint.handOver?.isErasing == true
+        else { return nil }
+        return endpoint.name
+    }
+}
+
 extension ManagedKey {
     package var hasLostAllReplicas: Bool { state == .usable && sealed == nil && verifiedEndpoints.isEmpty }
 

@@ -36,7 +36,10 @@ extension Catalog {
             return storageKey?.generated?.identity.bytes == key ? nil : "the key is not the storage key"
         case .eraseHelpers: return handOver?.isErasing == true ? nil : unapproved
         case .create(let object, let source, _):
-            guard let handOver, !handOver.isErasing else { return unapproved }
+            // While erasing, only a replica that the application will use itself is written again.
+            let replacesReplica: Bool =
+                source.map { object.attributes.value(CKA.ID) == $0.replica.identity } ?? false
+            guard let handOver, !handOver.isErasing || replacesReplica else { return unapproved }
             guard let source else { return nil }
             guard let key = owner(ofReplica: source.replica.identity), key.partition == handOver.partition,
                 key.canBeHandedOver, key.generated?.proof == source.proof.proof,

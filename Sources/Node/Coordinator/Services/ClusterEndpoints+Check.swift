@@ -131,6 +131,7 @@ extension ClusterEndpoints {
         let usable = catalog.masterKeysInOrder.filter {
             $0.state == .usable && ($0.sealed == nil || isOnTokens || $0.replicas[name] != nil)
                 && catalog.canHold($0, on: name)
+                && ($0.replicas[name] != nil || !catalog.hasNeverSource($0))
         }
         // The newest keys matter most if the time does not suffice for all.
         for key in usable.reversed().prefix(EndpointCheckLimits.keys) {
@@ -139,7 +140,9 @@ extension ClusterEndpoints {
                 checked.append(.init(label: key.label, outcome: .unknown, detail: Self.notReached))
                 continue
             }
-            let isExpected = key.replicas[name]?.isVerified == true
+            let isExpected =
+                key.replicas[name]?.isVerified == true
+                || key.hasLostAllReplicas && catalog.hasNeverSource(key)
             let answer = await callOwnRoute(name, key.checking(generated.identity), within: deadline)
             checked.append(Self.outcome(answer, key, generated.proof, isExpected: isExpected))
             // Only an HSM that answers gets more time. A hung one would cost a token host for each key.
@@ -212,7 +215,8 @@ extension ClusterEndpoints {
             whatToDo: count(.different) > 0
                 ? "The HSM computes wrong results, or a different object has the key's CKA_ID. The cluster tests "
                     + "the HSM, and replaces the replica if the HSM passes. See 'hsmcluster status'."
-                : "The cluster replicates missing keys automatically. Check again shortly.")
+                : "The cluster replicates missing keys if another HSM can export them; check again shortly. Restore "
+                    + "other keys with the vendor's tools, and run 'hsmcluster endpoints adopt'.")
     }
 }
 

@@ -31,6 +31,11 @@ extension Catalog {
                         unknown, detail: "No \(subject) has the label or number \(quoted).",
                         whatToDo: "See 'hsmcluster \(scope.listCommand)'.")
                 }
+                guard !excluded.allSatisfy({ $0.key?.isInternal == true }) else {
+                    throw ManagementError(
+                        unknown, detail: "\(quoted) names a key that the cluster uses itself.",
+                        whatToDo: "Choose another key; see 'hsmcluster \(scope.listCommand)'.")
+                }
                 throw ManagementError(
                     unknown, detail: "\(quoted) matches only \(describe(excluded)).",
                     whatToDo: scope == .masterKeys

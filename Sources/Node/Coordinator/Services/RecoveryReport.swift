@@ -27,7 +27,10 @@ struct RecoveryReport {
         catalog.missingEscrow(of: key).count < catalog.recovery.recoveryKeys.count
     }
 
-    private var sourceless: KeyList { keys.filter { $0.sealed == nil && $0.sources.isEmpty } }
+    /// Without the keys that have left in a hand-over, which need neither replicas nor a backup.
+    private var served: KeyList { keys.filter { catalog.recipient(of: $0) == nil } }
+
+    private var sourceless: KeyList { served.filter { $0.sealed == nil && $0.sources.isEmpty } }
 
     private var stranded: KeyList {
         let present = catalog.presentEndpoints
@@ -41,7 +44,7 @@ struct RecoveryReport {
     var summary: RecoverySummary {
         var summary = RecoverySummary()
         summary.recoveryKeys = catalog.recovery.recoveryKeys.count
-        summary.keysNotInBackups = keys.count { !isCovered($0) && !catalog.hasNeverSource($0) }
+        summary.keysNotInBackups = served.count { !isCovered($0) && !catalog.hasNeverSource($0) }
         summary.backupVerifiedAt = catalog.recovery.recoveryKeys.compactMap(\.verification).filter {
             $0.failedKeys == 0
         }.map(\.at).max()
@@ -123,7 +126,7 @@ struct RecoveryReport {
     private var excluded: [ExcludedKey] {
         keys.filter { copies(of: $0).isEmpty }.map { key in
             let reason =
-                catalog.recovery.recoveryKeys.isEmpty
+                catalog.recovery.recoveryKeys.isEmpty && !key.isUnexportable
                 ? "no recovery key is enrolled"
                 : catalog.escrowProblem(of: key) ?? "it has not been wrapped yet"
             var excluded = ExcludedKey(
@@ -219,12 +222,13 @@ struct RecoveryReport {
             remedy: "run 'hsmcluster backups restore' or use the vendor's tools"
         ) { "no HSM can export \($0), so missing replicas cannot be created" }
         add(
-            .keysAtRisk, about: stranded.filter(\.verifiedEndpoints.isEmpty),
+            .keysAtRisk, about: stranded.filter { $0.verifiedEndpoints.isEmpty && !$0.isDeleted },
             remedy:
-                "run 'hsmcluster backups restore' or use the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
+                "run 'hsmcluster endpoints adopt' if an HSM has the key under its own name, or else 'hsmcluster backups restore' "
+                + "or the vendor's tools; remove a key that is lost with 'hsmcluster keys destroy'"
         ) { "no HSM can export \($0), so missing replicas cannot be created" }
         add(
-            .backupIncomplete, about: keys.filter(catalog.awaitsEscrow),
+            .backupIncomplete, about: served.filter(catalog.awaitsEscrow),
             remedy: "this needs a source in service"
         ) {
             "not yet wrapped for every recovery key: \($0)"

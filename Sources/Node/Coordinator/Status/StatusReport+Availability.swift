@@ -102,7 +102,9 @@ extension StatusReport {
     }
 
     private var keysInUse: KeyList {
-        node.catalog.keysInOrder.filter { $0.isInInventory && $0.keyState == .active }
+        node.catalog.keysInOrder.filter {
+            $0.isInInventory && $0.keyState == .active && node.catalog.recipient(of: $0) == nil
+        }
     }
 
     private func group(of key: ManagedKey) -> ServiceModel.KeyGroup {
@@ -160,6 +162,10 @@ extension StatusReport {
             lost.isEmpty
             ? node.catalog.presentEndpoints : Set(groups.keys.flatMap(\.holders)).subtracting(usable).sorted()
         let addition = lost.contains(where: \.isDamaged) ? "" : "add an HSM, or "
+        let restoration: String =
+            !lost.isEmpty && lost.allSatisfy(node.catalog.hasNeverSource)
+            ? "restore the keys on an HSM with the vendor's tools, and run 'hsmcluster endpoints adopt'"
+            : "\(addition)restore the keys from a backup"
         let isLocked = groups.keys.contains { $0.needed == 0 }
         let stopped = model.members.filter { !$0.value.servesApplications }.keys
         list.add(
@@ -168,7 +174,7 @@ extension StatusReport {
                 + scope(model),
             remedy: holders.isEmpty
                 ? (isLocked
-                    ? "unlock the software key store" : "\(addition)restore the keys from a backup")
+                    ? "unlock the software key store" : restoration)
                 : "bring back \(holders.listed(with: "or"))",
             affected: naming.items(lost),
             causedBy: holders.map(AffectedItem.endpoint) + stopped.map(AffectedItem.node) + [.softwareStore])

@@ -22,6 +22,7 @@ extension StatusReport {
         let isOnTokens = catalog.activeKeyStore?.isSoftware == false
         let keys = catalog.keysInOrder.filter {
             $0.state == .usable && ($0.sealed == nil || isOnTokens) && !$0.isReplaceable
+                && catalog.recipient(of: $0) == nil
         }
         let names = catalog.presentEndpoints
         var gaps: [Gap: [Int]] = [:]
@@ -38,6 +39,7 @@ extension StatusReport {
                 affected: naming.items(lacking), causedBy: gap.missing.map(AffectedItem.endpoint))
         }
         addUnredundant(keys, to: &list)
+        addHandedOver(to: &list)
         for endpoint in names.compactMap({ catalog.endpoints[$0] }) {
             let (item, remedy) = (
                 [AffectedItem.endpoint(endpoint.name)], "run 'hsmcluster endpoints check \(endpoint.name)'"
@@ -87,6 +89,23 @@ extension StatusReport {
                 cause: "not redundant, because \(name) cannot export them: \(naming.summary(single))",
                 remedy: "copy them to another HSM with the vendor's tools, or \(rotation)",
                 affected: [.endpoint(name)] + naming.items(single))
+        }
+    }
+
+    private func addHandedOver(to list: inout ConditionList) {
+        let catalog: Catalog = node.catalog
+        for name in catalog.endpoints.values.filter({ !$0.isInService }).map(\.name).sorted() {
+            let gone: KeyList = catalog.keysInOrder.filter {
+                $0.isInInventory && catalog.recipient(of: $0) == name
+            }
+            guard !gone.isEmpty else { continue }
+            list.add(
+                .keysHandedOver, .info,
+                cause:
+                    "no longer served, because \(name) was handed over with the last replica: \(naming.summary(gone))",
+                remedy:
+                    "to move back in, run 'hsmcluster endpoints enable \(name)' and adopt the token again",
+                affected: naming.items(gone))
         }
     }
 

@@ -92,11 +92,15 @@ struct StatusReport {
     }
 
     private var masterKeys: [MasterKeyStatus] {
-        node.catalog.masterKeys.map {
-            MasterKeyStatus(
-                $0, in: Array(node.catalog.keyStores.values),
-                credentials: node.catalog.credentials.count(on: $0.operation)
-            ).completed($0, node.catalog.endpoints.values)
+        node.catalog.masterKeys.map { key in
+            var status: MasterKeyStatus = MasterKeyStatus(
+                key, in: Array(node.catalog.keyStores.values),
+                credentials: node.catalog.credentials.count(on: key.operation)
+            ).completed(key, node.catalog.endpoints.values)
+            if node.catalog.keys[key.operation].flatMap(node.catalog.recipient) != nil {
+                status.minimumReplicas = 0
+            }
+            return status
         }
     }
 

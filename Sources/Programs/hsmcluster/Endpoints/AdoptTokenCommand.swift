@@ -65,7 +65,7 @@ extension Endpoints {
                 report.objects = try await migration.adopt(survey.objects, terms, run: id)
             }
             report.warnings = report.objects.acceptedDifferences
-            let failed: Int = report.objects.count { $0.error != nil }
+            let failed: Int = report.objects.objectCount { $0.error != nil }
             report.passed = failed == 0 && report.problems.isEmpty
             try report.finish(options, summary: summary(of: report, failed: failed, id)) {
                 $0.adoptionText(isDryRun: dryRun)
@@ -78,9 +78,10 @@ extension Endpoints {
                     ? "\(report.endpoint) has no objects of other applications." : "Nothing was adopted."
             }
             let replicas: [Int] = report.objects.compactMap(\.object.replicas?.count)
-            let changed: Int = report.objects.count { $0.error == nil && !$0.agrees }
+            let changed: Int = report.objects.objectCount { $0.error == nil && !$0.agrees }
+            let total: Int = report.objects.objectCount()
             var text: String =
-                "\(report.objects.count - failed) of \(counted(report.objects.count, "object")) \(dryRun ? "can be" : "are") in "
+                "\(total - failed) of \(counted(total, "object")) \(dryRun ? "can be" : "are") in "
                 + "partition \(report.partition.printable). Redundant keys: \(replicas.count { $0 > 1 }). "
                 + "Keys on one HSM: \(replicas.count { $0 < 2 }). Objects with other attributes: \(changed)."
             if dryRun { return text + " Nothing was changed." }
@@ -119,10 +120,10 @@ extension Endpoints {
                 )
             }
             report.warnings = report.objects.acceptedDifferences
-            let different: Int = report.objects.count { !$0.agrees }
+            let different: Int = report.objects.objectCount { !$0.agrees }
             report.passed = different == 0 && report.problems.isEmpty
             let sides: String = "\(scope.endpoint) and partition \(scope.partition.printable)"
-            let total: String = counted(report.objects.count, "object")
+            let total: String = counted(report.objects.objectCount(), "object")
             try report.finish(
                 options,
                 summary: report.passed

@@ -69,6 +69,7 @@ struct TokenMigration: Sendable {
             }
         } done: { position, outcome in
             (outcomes[position], done) = (outcome, done + 1)
+            outcomes[position].object.count = objects[position].count
             progress.show(done)
             return true
         }
@@ -182,6 +183,11 @@ extension ObjectResult {
 }
 
 extension [ObjectResult] {
+    /// One result stands for all objects with its name.
+    func objectCount(where isIncluded: (ObjectResult) -> Bool = { _ in true }) -> Int {
+        filter(isIncluded).reduce(0) { $0 + ($1.object.count ?? 1) }
+    }
+
     /// One sentence for each kind of accepted difference, in place of a line for each object.
     var acceptedDifferences: [String] {
         var counts: [String: (kinds: Set<String>, objects: Set<TokenObject>)] = [:]

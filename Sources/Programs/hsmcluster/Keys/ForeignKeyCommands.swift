@@ -227,7 +227,7 @@ extension MasterKey {
                 } while all.remaining > 0
                 switch options.output {
                 case .json: Output.json(all)
-                case .text: print(all.text)
+                case .text: print(all.text(isCheck: check))
                 }
             }
             guard all.unseen.isEmpty, check || all.left.isEmpty && all.remaining == 0 else {
@@ -296,9 +296,9 @@ extension MasterKey {
 }
 
 extension KeyRecovery {
-    var text: String {
+    func text(isCheck: Bool) -> String {
         var lines = recovered.map { "recovered: \($0)" }
-        lines += left.map { "skipped: \($0.label) on \($0.endpoint): \($0.reason)" }
+        lines += left.map { "\(isCheck ? "found" : "skipped"): \($0.label) on \($0.endpoint): \($0.reason)" }
         lines += unseen.map { "not scanned: \($0.endpoint): \($0.reason)" }
         if remaining > 0 { lines.append("\(remaining) keys remain; run the command again") }
         return lines.isEmpty

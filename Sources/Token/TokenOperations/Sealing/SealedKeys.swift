@@ -18,7 +18,7 @@ extension TokenOperator {
             let keys = try sealedTransportKeys().map(\.publicKey)
             return .endpoint(try survey(keys.first { $0.fingerprint == fingerprint }))
         case .inspectReplica(let identity):
-            let objects = try replicas(of: identity)
+            let objects = try replicas(of: identity, orOriginal: true)
             guard !objects.isEmpty else {
                 throw EndpointFailure(
                     .keyNotFound, detail: "no key on the token has the CKA_ID \(Hex.encode(identity))")

@@ -47,9 +47,13 @@ struct AttributeComparison {
         }
     }
 
-    /// - Parameter key: The cluster's record, if it has one already.
+    /// - Parameters:
+    ///   - key: The cluster's record, if it has one already.
+    ///   - isCopy: The token's object was made from the cluster's, and is not its original.
     func differences(
-        of key: ManagedKey?, isMasterKey: Bool, in partition: Partition, for purpose: MigrationScope.Purpose
+        of key: ManagedKey?, isMasterKey: Bool, isCopy: Bool = false, isUnexportable: Bool = false,
+        in partition: Partition,
+        for purpose: MigrationScope.Purpose
     )
         -> [ObjectDifference]
     {
@@ -59,10 +63,11 @@ struct AttributeComparison {
                 token: Self.text(type, token.value(type)),
                 partition: Self.text(type, cluster.value(type)))
             let inherent: String? =
-                (purpose == .handOver ? reasonOnToken(for: type, key) : nil)
+                (isCopy || purpose == .handOver ? reasonOfCopy(for: type, key) : nil)
+                ?? (purpose == .handOver ? reasonOfOriginal(for: type, key) : nil)
                 ?? (isMasterKey ? reasonOfMasterKey(for: type, key, purpose) : nil)
             (difference.reason, difference.accepted) = (
-                inherent ?? reason(for: type, partition), inherent != nil
+                inherent ?? reason(for: type, partition, isUnexportable), inherent != nil
             )
             return difference
         }
@@ -78,15 +83,21 @@ struct AttributeComparison {
         }
     }
 
-    /// Why no hand-over can avoid the difference.
-    private func reasonOnToken(for type: UInt64, _ key: ManagedKey?) -> String? {
+    /// Why no copy of the cluster's object can avoid the difference.
+    private func reasonOfCopy(for type: UInt64, _ key: ManagedKey?) -> String? {
         switch type {
         case CKA.LOCAL...CKA.ALWAYS_SENSITIVE: "a token sets this attribute itself"
         case CKA.TRUSTED where cluster.flag(type): "only a security officer can set it"
         case CKA.WRAP_WITH_TRUSTED where key?.sealing != nil && token.flag(type),
             CKA.ALLOWED_MECHANISMS where key?.sealing != nil && cluster.value(type) == nil:
             "the key stays sealed"
-        // The application has seen these values before it moved in, and has not changed them since.
+        default: nil
+        }
+    }
+
+    /// The application has seen these values before it moved in, and has not changed them since.
+    private func reasonOfOriginal(for type: UInt64, _ key: ManagedKey?) -> String? {
+        switch type {
         case CKA.PRIVATE where key?.adopted != nil, CKA.SENSITIVE where key?.adopted != nil,
             CKA.TRUSTED where token.number(CKA.CLASS) != CKO.CERTIFICATE,
             CKA.EXTRACTABLE where key?.adopted != nil && key?.requestedAttributes.flag(type) == false:
@@ -95,11 +106,11 @@ struct AttributeComparison {
         }
     }
 
-    private func reason(for type: UInt64, _ partition: Partition) -> String? {
+    private func reason(for type: UInt64, _ partition: Partition, _ isUnexportable: Bool) -> String? {
         switch type {
         case CKA.PRIVATE where cluster.flag(CKA.SENSITIVE): "the cluster's keys need a login"
         case CKA.SENSITIVE: "the cluster reveals no key"
-        case CKA.EXTRACTABLE where token.flag(type) && !partition.allowsExport:
+        case CKA.EXTRACTABLE where token.flag(type) && !partition.allowsExport && !isUnexportable:
             "export is off; to keep it, run 'hsmcluster partitions change \(partition.name) --allow-export true' and adopt again"
         case CKA.EXTRACTABLE where token.flag(type): "the cluster cannot export this key"
         case CKA.TRUSTED where token.number(CKA.CLASS) != CKO.CERTIFICATE:

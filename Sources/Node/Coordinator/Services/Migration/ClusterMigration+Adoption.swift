@@ -237,30 +237,23 @@ extension ClusterMigration {
         async throws(ManagementError)
     {
         let compared: Set<UInt64> = Set(known.map(\.number))
-        var others: ArraySlice<PartitionObject> = try await withCatalog { catalog in
+        let others: [PartitionObject] = try await withCatalog { catalog in
             names.objects(named: object, in: catalog).filter {
                 !compared.contains($0.number)
                     && ($0.isVisible ? $0.answers(to: object) : $0.key?.isRevoked == true)
-            }[...]
-        }
-        while !others.isEmpty {
-            let matching: ObjectMatching = try await match(
-                object, on: name, with: Array(others.prefix(NativeObject.groupLimit.objects)))
-            others = others.dropFirst(NativeObject.groupLimit.objects)
-            guard let position = matching.isSame.first?.firstIndex(of: true),
-                let key = matching.candidates[position].key
-            else { continue }
-            let state: KeyState = key.isRevoked ? key.lifecycle?.state ?? key.keyState : key.keyState
-            guard state == .active else {
-                throw deny("adopt", of: key.operation, .keyState(object.name.label, state))
             }
-            let place: String = try await withCatalog { $0.partitions.name(of: key.partition) }
-            throw ManagementError(
-                .keyAmbiguous, detail: "This key is already key \(key.number) in partition \(place).",
-                whatToDo:
-                    "Repeat the command with --partition \(place), or move the key with 'hsmcluster keys move'."
-            )
         }
+        guard let key = try await sameKey(as: object, on: name, among: others) else { return }
+        let state: KeyState = key.isRevoked ? key.lifecycle?.state ?? key.keyState : key.keyState
+        guard state == .active else {
+            throw deny("adopt", of: key.operation, .keyState(object.name.label, state))
+        }
+        let place: String = try await withCatalog { $0.partitions.name(of: key.partition) }
+        throw ManagementError(
+            .keyAmbiguous, detail: "This key is already key \(key.number) in partition \(place).",
+            whatToDo:
+                "Repeat the command with --partition \(place), or move the key with 'hsmcluster keys move'."
+        )
     }
 
     private func examine(_ object: ForeignObject, on name: EndpointName) async throws(ManagementError)
@@ -289,10 +282,14 @@ extension ClusterMigration {
         result.replicas = adopted.replicas
         let details: [String] = [
             adoption.master.map { KeyProof.text(ofCheckValue: $0.checkValue) }, adopted.limit,
+            adopted.usesOriginalOn.isEmpty
+                ? nil
+                : "the cluster uses the original on \(adopted.usesOriginalOn.listed()), which cannot be copied, so keep it",
         ].compactMap(\.self)
         result.detail = details.isEmpty ? nil : details.joined(separator: "; ")
         result.differences = AttributeComparison(adoption.original, adopted.visible).differences(
-            of: nil, isMasterKey: adoption.master != nil, in: adoption.partition, for: .adoption)
+            of: nil, isMasterKey: adoption.master != nil, isUnexportable: adopted.isUnexportable,
+            in: adoption.partition, for: .adoption)
     }
 
     private func masterKey(of adoption: KeyAdoption, _ requestID: RequestID) async throws(ManagementError)
@@ -300,10 +297,9 @@ extension ClusterMigration {
     {
         let report: ForeignKeyReport = try await examine(adoption.name, on: adoption.endpoint)
         var algorithm: KeyAlgorithm? = report.algorithm
-        // This measures a length that the token does not report, and lets a dry run try the copy.
-        if algorithm == nil || adoption.isDryRun {
-            let described: ApplicationKey = try await describe(adoption, challenge: requestID.challenge).key
-            algorithm = algorithm ?? described.masterAlgorithm
+        // This measures a length that the token does not report.
+        if algorithm == nil {
+            algorithm = try await describe(adoption, challenge: requestID.challenge).key.masterAlgorithm
         }
         guard let algorithm, let checkValue = report.identifyingValue else {
             throw ManagementError(
@@ -383,6 +379,7 @@ extension ClusterMigration {
         let exports: Bool = try await withCatalog { $0.profile(of: name).allows(.export, key.variant) }
         if !exports || !native.attributes.isWrappable { source.holders = [name] }
         _ = try await ask(.change(.hsm(.migration(.setOriginal(key.operation, source)))), requestID: nil)
+        try await readBarrier()
         let end: ContinuousClock.Instant = .now + MigrationLimits.call
         while .now < end {
             let replicas: [EndpointName] = await onLoop {
@@ -407,7 +404,17 @@ extension ClusterMigration {
             return result.detail =
                 "it is now object \(known.number), under another name or in another partition"
         }
-        if let key = known.key, key.hasLostAllReplicas {
+        var remaining: [EndpointName] = known.key?.verifiedEndpoints ?? []
+        if let key = known.key, await hasLostOriginal(key, on: name) {
+            remaining.removeAll { $0 == name }
+            result.replicas = remaining
+            if request.dryRun != true {
+                let loss: CatalogCommand = .dropReplica(
+                    key.operation, endpoint: name, problem: "its original is gone")
+                _ = try await ask(.change(loss), requestID: nil)
+            }
+        }
+        if let key = known.key, key.state == .usable, key.sealed == nil, remaining.isEmpty {
             result.action = .create
             result.replicas =
                 request.dryRun == true ? [name] : try await replicate(key, from: native, on: name)

@@ -57,7 +57,7 @@ extension ClusterMigration {
         }
     }
 
-    private func workingEndpoints() async -> [EndpointName] {
+    func workingEndpoints() async -> [EndpointName] {
         await onLoop { loop in
             loop.catalog.endpointsInService.filter {
                 loop.snapshot.isReachable($0) && loop.snapshot.damage(of: $0) == nil
@@ -129,6 +129,30 @@ extension ClusterMigration {
     }
 
     // MARK: Writing
+
+    private static let renamingRemedy: String =
+        "Copy it under its own label and CKA_ID with the vendor's tools, and repeat the command."
+
+    /// Why the object cannot be written. Throws if it could not be left out either.
+    func obstacle(toWriting object: PartitionObject, to name: EndpointName) async throws(ManagementError)
+        -> String?
+    {
+        guard let key = object.key, let identity = key.generated?.identity else { return nil }
+        guard key.replicas[name]?.isVerified == true, key.sources.isEmpty else {
+            return try await withCatalog { $0.obstacle(toHandingOver: key, to: name) }
+        }
+        let replica: ForeignObject = ForeignObject(
+            objectClass: object.name.objectClass, name: ForeignKey(label: key.label, identity: identity.bytes)
+        )
+        guard await refusesCopy(of: replica, on: name) else { return nil }
+        let reason: String = "no HSM can export it, and \(name) does not copy its replica under another name"
+        guard await workingEndpoints().contains(where: { $0 != name && key.verifiedEndpoints.contains($0) })
+        else {
+            throw ManagementError(
+                .hsmPolicy, detail: "The key would be lost: \(reason).", whatToDo: Self.renamingRemedy)
+        }
+        return reason
+    }
 
     func handOver(_ object: TokenObject, to name: EndpointName) async throws(ManagementError) -> TokenObject {
         let (_, scope, partition): (HandOver, MigrationScope, Partition) = try await handOver(to: name)
@@ -212,9 +236,7 @@ extension ClusterMigration {
                 throw ManagementError(
                     .hsmPolicy,
                     detail: "The key's replica cannot be copied under another name. \(error.detail)",
-                    whatToDo:
-                        "Copy it under its own label and CKA_ID with the vendor's tools, and repeat the command."
-                )
+                    whatToDo: Self.renamingRemedy)
             }
             let rare: [UInt64] =
                 [CKA.ALLOWED_MECHANISMS, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE]
@@ -237,10 +259,25 @@ extension ClusterMigration {
         async throws(ManagementError)
         -> HandOverProgress
     {
+        func isFinished() async throws(ManagementError) -> Bool {
+            try await readBarrier()
+            return await onLoop { $0.catalog.endpoints[name]?.reason == HandOver.finishedReason }
+        }
+        do throws(ManagementError) {
+            if try await !isFinished() { return try await advanceErasure(name, request, requestID) }
+        } catch {
+            // The request of an interrupted command may have removed the endpoint meanwhile.
+            guard (try? await isFinished()) == true else { throw error }
+        }
         var progress: HandOverProgress = HandOverProgress()
-        try await readBarrier()
-        progress.finished = await onLoop { $0.catalog.endpoints[name]?.reason == HandOver.finishedReason }
-        guard !progress.finished else { return progress }
+        progress.finished = true
+        return progress
+    }
+
+    private func advanceErasure(_ name: EndpointName, _ request: FinishHandOver, _ requestID: RequestID)
+        async throws(ManagementError) -> HandOverProgress
+    {
+        var progress: HandOverProgress = HandOverProgress()
         let (handOver, scope, partition): (HandOver, MigrationScope, Partition) = try await handOver(to: name)
         let listing: NativeListing = try await listing(of: name, request.listing)
         (progress.remaining, progress.next) = (listing.unread, request.after)
@@ -317,6 +354,39 @@ extension ClusterMigration {
         case restrict
     }
 
+    /// Makes the replica of a master key non-extractable. An HSM that modifies no key gets a new object from another
+    /// HSM instead. After an interruption, the old object may be gone already.
+    private func restrict(_ identity: [UInt8], of key: ManagedKey, _ scope: MigrationScope)
+        async throws(ManagementError)
+    {
+        let name: EndpointName = scope.endpoint
+        let result = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
+        guard case .failure(let refusal) = result else { return }
+        let isMissing: Bool = refusal.kind == .keyNotFound
+        guard isMissing || refusal.isPolicyRefusal else { throw failure(result, name) }
+        let isIgnored: Bool = scope.ignored.contains(
+            isMissing ? ObjectDifference.partitionOnly : "CKA_EXTRACTABLE")
+        let object: PartitionObject? = try await withCatalog { catalog in
+            catalog.keys[key.operation].flatMap { catalog.partitionObjects(of: $0).first?.forHandOver }
+        }
+        guard let object,
+            await workingEndpoints().contains(where: { object.key?.sources.contains($0) == true })
+        else {
+            guard isIgnored else { throw failure(result, name) }
+            return
+        }
+        if !isMissing {
+            let destroyed = await call(
+                name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
+            if case .failure = destroyed { throw failure(destroyed, name) }
+        }
+        do throws(ManagementError) {
+            try await write(object, to: name, existing: 0)
+        } catch {
+            guard isMissing, isIgnored, error.code == .hsmPolicy else { throw error }
+        }
+    }
+
     /// Destroys a replica. Returns its label if the HSM keeps it, in which case it is no longer extractable.
     private func erase(
         _ identity: [UInt8], of key: ManagedKey, _ erasure: Erasure, _ scope: MigrationScope,
@@ -326,8 +396,7 @@ extension ClusterMigration {
     {
         let name: EndpointName = scope.endpoint
         guard erasure != .restrict else {
-            let result = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
-            if case .failure = result { throw failure(result, name) }
+            try await restrict(identity, of: key, scope)
             return nil
         }
         let object: PartitionObject? = try await withCatalog {

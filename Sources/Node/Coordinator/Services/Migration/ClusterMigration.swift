@@ -94,6 +94,19 @@ final class ClusterMigration: ServicePart {
         }
     }
 
+    /// The same with the number of objects that have each name, on the side that has more of them.
+    static func counted(_ sides: [ForeignObject]...) -> [TokenObject] {
+        let counts: [TokenObject: Int] = sides.reduce(into: [:]) { counts, side in
+            counts.merge(
+                Dictionary(side.map { (TokenObject($0), 1) }, uniquingKeysWith: +), uniquingKeysWith: max)
+        }
+        return sorted(Array(sides.joined())).map { listed in
+            var object: TokenObject = listed
+            object.count = counts[listed].flatMap { $0 > 1 ? $0 : nil }
+            return object
+        }
+    }
+
     private func survey(_ scope: MigrationScope, _ id: RequestID?) async throws(ManagementError)
         -> TokenSurvey
     {
@@ -105,7 +118,7 @@ final class ClusterMigration: ServicePart {
         return try await withCatalog { catalog in
             let natives: [ForeignObject] = listing.objects.filter { !catalog.isOwn($0) }
             let present: [ForeignObject] = catalog.partitionObjects(in: partition.slot).map(\.name)
-            survey.objects = Self.sorted(natives + (scope.purpose == .comparison ? present : []))
+            survey.objects = Self.counted(natives, scope.purpose == .comparison ? present : [])
             if scope.purpose == .adoption {
                 survey.problems += obstacles(
                     toAdopting: Set(natives).subtracting(present), scope.endpoint, partition, catalog)
@@ -181,13 +194,21 @@ final class ClusterMigration: ServicePart {
                         ObjectDifference.proof,
                         reason: "the HSM refuses every computation that would identify the key"))
             }
-            differences += self.differences(native, matching.candidates[partner], partition, scope.purpose)
+            let candidate: PartitionObject = matching.candidates[partner]
+            if scope.purpose == .comparison, let key = candidate.key,
+                await hasLostOriginal(key, on: scope.endpoint) || key.hasLostAllReplicas
+            {
+                differences.append(
+                    ObjectDifference(ObjectDifference.replicas, reason: "adopt the token again to create one")
+                )
+            }
+            let found: [ObjectDifference] = self.differences(native, candidate, partition, scope.purpose)
+            differences +=
+                candidate.isOwnReplica ? try await explaining(found, ofOwnReplica: candidate, scope) : found
         }
         for absent in missing {
-            let obstacle: String? = try await withCatalog { catalog in
-                scope.purpose == .handOver
-                    ? absent.key.flatMap { catalog.obstacle(toHandingOver: $0, to: scope.endpoint) } : nil
-            }
+            let obstacle: String? =
+                scope.purpose == .handOver ? try await obstacle(toWriting: absent, to: scope.endpoint) : nil
             differences.append(
                 ObjectDifference(
                     obstacle == nil ? ObjectDifference.partitionOnly : ObjectDifference.unexportable,
@@ -196,6 +217,33 @@ final class ClusterMigration: ServicePart {
         result.adopted = !partners.isEmpty && !partners.contains(nil)
         result.differences = differences
         return result.accepting(scope.ignored)
+    }
+
+    /// Accounts for the attributes that the cluster itself gives the replica of a master key.
+    private func explaining(
+        _ differences: [ObjectDifference], ofOwnReplica object: PartitionObject, _ scope: MigrationScope
+    )
+        async throws(ManagementError) -> [ObjectDifference]
+    {
+        let name: EndpointName = scope.endpoint
+        let profile: EndpointProfile = try await withCatalog { $0.profile(of: name) }
+        let hasOtherSource: Bool = await workingEndpoints().contains {
+            $0 != name && object.key?.sources.contains($0) == true
+        }
+        return differences.compactMap { found in
+            var difference: ObjectDifference = found
+            guard found.token == "true" else { return found }
+            if found.kind == "CKA_ENCRYPT", profile.level == .encrypts {
+                (difference.reason, difference.accepted) = (
+                    "the cluster adds this use on an HSM that cannot derive", true
+                )
+            } else if found.kind == "CKA_EXTRACTABLE", scope.purpose == .handOver {
+                // The hand-over changes this after the comparison, because that cannot be undone.
+                guard profile.has(.noCopy), !hasOtherSource else { return nil }
+                difference.reason = "the HSM modifies no key, and no other HSM can supply this one again"
+            }
+            return difference
+        }
     }
 
     /// Matches the token's objects with those that the partition's applications find under this name.
@@ -218,16 +266,7 @@ final class ClusterMigration: ServicePart {
     )
         -> [ObjectDifference]
     {
-        var native: NativeObject = native
         var differences: [ObjectDifference] = []
-        // This cannot be undone, so it is done only after the comparison.
-        if purpose == .handOver, object.isOwnReplica {
-            native.attributes.set(ObjectAttribute(CKA.EXTRACTABLE, false))
-        }
-        if purpose == .comparison, object.key?.hasLostAllReplicas == true {
-            differences.append(
-                ObjectDifference(ObjectDifference.replicas, reason: "adopt the token again to create one"))
-        }
         if purpose != .handOver, let state = object.key?.keyState, state != .active {
             differences.append(
                 ObjectDifference(
@@ -235,7 +274,9 @@ final class ClusterMigration: ServicePart {
         }
         return differences
             + AttributeComparison(native, object.attributes).differences(
-                of: object.key, isMasterKey: object.isMasterKey, in: partition, for: purpose)
+                of: object.key, isMasterKey: object.isMasterKey, isCopy: object.isMadeByCluster,
+                isUnexportable: object.key?.isUnexportable == true,
+                in: partition, for: purpose)
     }
 }
 

@@ -17,7 +17,7 @@ struct HandOverPlan {
     /// The keys that have an object on the token which is to be destroyed, by its CKA_ID.
     private(set) var replicas: [[UInt8]: ManagedKey] = [:]
     private var unknownReplicas: [ForeignObject] = []
-    /// The master keys whose replica already has the name that applications use, by its CKA_ID.
+    /// The master keys whose replica has the name that applications use, by its CKA_ID. The token may lack them.
     private(set) var ownReplicas: [[UInt8]: ManagedKey] = [:]
     private(set) var hasHelpers: Bool = false
     /// The endpoints that lead to other tokens, and those among them that work.
@@ -32,15 +32,15 @@ struct HandOverPlan {
         others = (
             catalog.presentEndpoints.filter { !paths.contains($0) }, working.filter { !paths.contains($0) }
         )
-        wanted = catalog.partitionObjects(in: partition.slot).compactMap(\.forHandOver).reduce(into: [:]) {
-            $0[$1.name, default: 0] += 1
+        let included: [PartitionObject] = catalog.partitionObjects(in: partition.slot).compactMap(
+            \.forHandOver)
+        wanted = included.reduce(into: [:]) { $0[$1.name, default: 0] += 1 }
+        for object in included where object.isOwnReplica {
+            ownReplicas[object.name.name.identity] = object.key
         }
         for object in objects {
             if wanted[object] != nil || !catalog.isOwn(object) {
                 natives[object, default: 0] += 1
-                if let key = catalog.owner(of: object), key.master != nil {
-                    ownReplicas[object.name.identity] = key
-                }
             } else if let key = catalog.owner(of: object), !key.isQuarantined {
                 replicas[object.name.identity] = key
             } else if object.name.label.hasPrefix(ObjectLabel.prefix) || catalog.owner(of: object) != nil {
@@ -51,7 +51,9 @@ struct HandOverPlan {
         }
     }
 
-    var objects: [TokenObject] { ClusterMigration.sorted(Array(wanted.keys)) }
+    var objects: [TokenObject] {
+        ClusterMigration.counted(wanted.flatMap { repeatElement($0.key, count: $0.value) })
+    }
 
     /// The names of which the token has too few objects.
     var missing: [ForeignObject] { wanted.filter { natives[$0.key] ?? 0 < $0.value }.map(\.key) }
@@ -122,7 +124,6 @@ struct HandOverPlan {
 
     /// - Parameter isWritten: The keys that are still missing will not reach the token.
     func problems(ignoring ignored: [String], _ index: ObjectNameIndex, isWritten: Bool = false) -> [String] {
-        let elsewhere: String = "Hand over to an empty token instead."
         var problems: [String] = tokenProblems
         func add(_ keys: [ManagedKey], _ text: (String) -> String) {
             if !keys.isEmpty { problems.append(text(summary(keys))) }
@@ -152,7 +153,8 @@ struct HandOverPlan {
                             })
             }
         ) {
-            "\(name) holds the last working replica of keys that are left out, and the hand-over would destroy it: \($0). \(elsewhere)"
+            "\(name) holds the last working replica of keys that are left out, and the hand-over would destroy it: \($0). "
+                + "Activate those that are needed and purge the others, or hand over to an empty token."
         }
         add(unknownReplicas) {
             "\(name) holds cluster keys that the catalog does not list: \($0). Run 'hsmcluster master-keys recover', or use an empty token."
@@ -168,7 +170,9 @@ struct HandOverPlan {
                 extra.append(object)
             }
         }
-        let removal: String = "Remove them with the vendor's tools, or hand over to an empty token."
+        let removal: String =
+            "Hand over to an empty token, or correct them with the vendor's tools. Before you remove a key, make sure "
+            + "that another HSM has it or that it is no longer needed."
         add(ambiguous) {
             "Objects on \(name) would make a label or CKA_ID of the partition ambiguous: \($0). \(removal)"
         }
@@ -266,8 +270,11 @@ extension Catalog {
         guard !key.sources.isEmpty else {
             return key.sealed != nil
                 ? "it is only in the software key store; activate a key store on the HSMs first"
-                : "no HSM can export it; hand over \(key.verifiedEndpoints.listed()), or copy it with the vendor's tools"
+                : key.verifiedEndpoints.isEmpty
+                    ? "the cluster has no replica of it"
+                    : "no HSM can export it; hand over \(key.verifiedEndpoints.listed()), or copy it with the vendor's tools"
         }
-        return profile(of: name).obstacle(to: .import, key.variant)
+        return profile(of: name).obstacle(to: .import, key.variant) ?? useObstacle(to: key.shape, on: name)
+            ?? (endpoints[name]?.profile?.holds(key.variant) == false ? "\(name) cannot hold such keys" : nil)
     }
 }

@@ -34,6 +34,9 @@ struct KeyAdoption: Sendable {
         var visible: [ObjectAttribute]
         /// Why it has no further replicas.
         var limit: String?
+        var isUnexportable: Bool = false
+        /// The endpoints on which the original itself is the replica, if the key cannot be exported.
+        var usesOriginalOn: [EndpointName] = []
     }
 
     /// Throws for a key with a restriction that its replicas would lose, or of a type that they cannot have.
@@ -72,6 +75,12 @@ struct KeyAdoption: Sendable {
     }
 }
 
+private enum VendorCopy {
+    case usable, otherKey
+    /// It is the same key, but could not serve all calls.
+    case restricted
+}
+
 extension ServicePart {
     /// Brings this node's catalog up to date. Older nodes and token hosts would lose attributes.
     func prepareMigration() async throws(ManagementError) {
@@ -89,6 +98,7 @@ extension ServicePart {
         async throws(ManagementError) -> KeyAdoption.Result
     {
         try adoption.demandSupport()
+        try await demandNotDistrusted(adoption)
         var described: (key: ApplicationKey, proof: KeyProof)?
         if adoption.master == nil {
             described = try await describe(adoption, challenge: requestID.challenge, refused: refused)
@@ -120,6 +130,10 @@ extension ServicePart {
         let template: [ObjectAttribute] = adoption.template(
             isExportable: !isUnexportable && adoption.master == nil && adoption.partition.allowsExport)
         var result: KeyAdoption.Result = KeyAdoption.Result(replicas: reach, visible: template, limit: limit)
+        result.isUnexportable = isUnexportable
+        for name in isUnexportable ? reach : [] where await refusesCopy(of: adoption.name, on: name) {
+            result.usesOriginalOn.append(name)
+        }
         result.visible += [ObjectAttribute(CKA.PRIVATE, true), ObjectAttribute(CKA.SENSITIVE, true)]
         result.visible += adoption.original.attributes.filter {
             ApplicationKey.Kind.publicComponents.contains($0.type)
@@ -177,6 +191,36 @@ extension ServicePart {
         }
     }
 
+    /// A suspended or compromised key must not become active again under another name.
+    private func demandNotDistrusted(_ adoption: KeyAdoption) async throws(ManagementError) {
+        let attributes: [ObjectAttribute] = adoption.original.attributes
+        func mayBeSame(_ key: ManagedKey) -> Bool {
+            // Check values can be compared only if one token has computed both.
+            guard key.adopted?.endpoint == adoption.endpoint,
+                let known = key.application?.template.value(CKA.CHECK_VALUE),
+                let found = attributes.value(CKA.CHECK_VALUE)
+            else { return true }
+            return known == found
+        }
+        let others: [PartitionObject] = try await withCatalog { catalog in
+            catalog.keyIndex.distrusted.sorted().compactMap { catalog.keys[$0] }
+                .filter { $0.variant.keyType == attributes.number(CKA.KEY_TYPE) && mayBeSame($0) }
+                .map { key in
+                    catalog.partitionObjects(of: key).first { $0.key != nil }
+                        ?? PartitionObject(number: key.number, partition: key.partition, key: key)
+                }
+        }
+        guard let key = try await sameKey(as: adoption.name, on: adoption.endpoint, among: others) else {
+            return
+        }
+        let state: KeyState = key.lifecycle?.state ?? key.keyState
+        throw deny(
+            "adopt", of: key.operation,
+            ManagementError(
+                .keyState, detail: "This is the same key as key \(key.number), which is \(state.rawValue).",
+                whatToDo: "Replace it with a new key, or see 'hsmcluster keys history \(key.number)'."))
+    }
+
     private static var singleReplicaRemedy: String {
         "To use it without redundancy, repeat the command with --allow-single-replica."
     }
@@ -204,7 +248,7 @@ extension ServicePart {
                     .describeForeign(
                         adoption.name, challenge: challenge, chosenProof: chosen?.chosenProof,
                         mayChooseProof: chosen == nil,
-                        options: DescriptionOptions(triesCopy: adoption.isDryRun))),
+                        options: DescriptionOptions())),
                 within: MigrationLimits.call)
         }
         var result: Result<EndpointReply, EndpointFailure> = await describe(chosen: nil)
@@ -224,6 +268,18 @@ extension ServicePart {
             throw failure(result, adoption.endpoint)
         }
         return (key, proof)
+    }
+
+    /// Whether an HSM is known to refuse a copy of a key under another name. The trial makes a session object.
+    func refusesCopy(of object: ForeignObject, on name: EndpointName) async -> Bool {
+        guard await onLoop({ !$0.catalog.profile(of: name).has(.noSessionObjects) }) else { return false }
+        let trial: HSMRequest = .describeForeign(
+            object, challenge: Identifier128.fresh().challenge, chosenProof: nil, mayChooseProof: true,
+            options: DescriptionOptions(triesCopy: true))
+        guard case .failure(let failure) = await call(name, .hsm(trial), within: MigrationLimits.call) else {
+            return false
+        }
+        return failure.kind == .keyNotExtractable
     }
 
     /// The endpoints that can have a replica, and why the others cannot.
@@ -260,9 +316,11 @@ extension ServicePart {
         }
         for name in others {
             do throws(ManagementError) {
-                switch try await hasCopy(of: adoption, described, on: name, challenge: requestID.challenge) {
-                case true?: reach.append(name)
-                case false?: limit += ", and the object with its name on \(name) is another key"
+                switch try await vendorCopy(of: adoption, described, on: name, challenge: requestID.challenge)
+                {
+                case .usable?: reach.append(name)
+                case .otherKey?: limit += ", and the object with its name on \(name) is another key"
+                case .restricted?: limit += ", and its copy on \(name) has fewer uses"
                 case nil: break
                 }
             } catch {
@@ -272,11 +330,17 @@ extension ServicePart {
         return (reach.sorted(), isUnexportable, reach.count < max(2, required) ? limit : nil)
     }
 
-    /// Whether the vendor's tools have copied the key to an endpoint; nil if that has no object of its name.
-    private func hasCopy(
+    /// What the vendor's tools have copied to an endpoint; nil if that has no object of its name.
+    private func vendorCopy(
         of adoption: KeyAdoption, _ described: (key: ApplicationKey, proof: KeyProof)?, on name: EndpointName,
         challenge: [UInt8]
-    ) async throws(ManagementError) -> Bool? {
+    ) async throws(ManagementError) -> VendorCopy? {
+        let original: [ObjectAttribute] = adoption.original.attributes
+        // A copy inside that HSM would get the missing uses.
+        func rate(_ object: ForeignObject, hasUses: Bool) async -> VendorCopy {
+            guard !hasUses else { return .usable }
+            return await refusesCopy(of: object, on: name) ? .restricted : .usable
+        }
         guard await callable([name]) == [name] else { throw ManagementError(.notEnoughEndpoints, detail: "") }
         if let described {
             let replica: ObjectSpecification = ObjectSpecification(
@@ -286,7 +350,9 @@ extension ServicePart {
                 replica: .application(replica), challenge: challenge, proof: described.proof,
                 lifetimeMilliseconds: 0)
             let found: [NativeObject] = try await read(adoption.name, on: name, expecting: [expected])
-            return found.isEmpty ? nil : found.map(\.matches) == [[true]]
+            guard found.map(\.matches) == [[true]] else { return found.isEmpty ? nil : .otherKey }
+            let uses: [UInt64] = (described.key.kind?.uses ?? []).filter(original.flag)
+            return await rate(adoption.name, hasUses: uses.allSatisfy(found[0].attributes.flag))
         }
         let label: String = DecoratedLabel.plain(adoption.name.name.label)
         let listed: [KeyObject] = await search(name, for: label)
@@ -294,13 +360,18 @@ extension ServicePart {
             listed.first { DecoratedLabel.plain($0.label) == label && ClusterKeys.isForeign($0, catalog) }
         }
         guard let found else { return nil }
-        let result = await call(
-            name, .examine(ForeignKey(label: found.label, identity: found.identity)),
-            within: DiscoveryLimits.call)
+        let copy: ForeignKey = ForeignKey(label: found.label, identity: found.identity)
+        let result = await call(name, .examine(copy), within: DiscoveryLimits.call)
         guard case .success(.examined(let report)) = result else { throw failure(result, name) }
         // An HSM that cannot tell the check value leaves the decision to the key's proof.
-        return report.keyCheckValue == nil
-            || [report.keyCheckValue, report.substitute].contains(adoption.master?.checkValue)
+        guard
+            report.keyCheckValue == nil
+                || [report.keyCheckValue, report.substitute].contains(adoption.master?.checkValue)
+        else { return .otherKey }
+        let uses: KeyUsage = KeyUsage(KeyUsage.attributes.filter { original.flag($0.types[0]) }.map(\.use))
+        return await rate(
+            ForeignObject(objectClass: CKO.SECRET_KEY, name: copy),
+            hasUses: report.usage?.isSuperset(of: uses) != false)
     }
 
     /// The known objects after a search for a label, which does not wait until a large token has been read.

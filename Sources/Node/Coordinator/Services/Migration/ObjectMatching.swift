@@ -111,8 +111,11 @@ extension ServicePart {
                 if natives.count == 1 {
                     let result = await call(
                         name, key.comparing(with: object.name), within: MigrationLimits.call)
-                    guard case .success(let reply) = result else { throw failure(result, name) }
-                    isSame = key.isSameKey(as: reply)
+                    switch result {
+                    case .success(let reply): isSame = key.isSameKey(as: reply)
+                    case .failure(let refusal):
+                        guard refusal.isPolicyRefusal else { throw failure(result, name) }
+                    }
                 }
                 column = natives.map { _ in isSame }
             } else {
@@ -123,6 +126,30 @@ extension ServicePart {
             for (native, verdict) in column.enumerated() { matching.isSame[native].append(verdict) }
         }
         return matching
+    }
+
+    /// The first of these objects that is the same key as the token's.
+    func sameKey(as object: ForeignObject, on name: EndpointName, among others: [PartitionObject])
+        async throws(ManagementError) -> ManagedKey?
+    {
+        let size: Int = NativeObject.groupLimit.objects
+        for start in stride(from: 0, to: others.count, by: size) {
+            let matching: ObjectMatching = try await match(
+                object, on: name, with: Array(others[start...].prefix(size)))
+            if let position = matching.isSame.first?.firstIndex(of: true) {
+                return matching.candidates[position].key
+            }
+        }
+        return nil
+    }
+
+    /// Whether the original on which a replica depends has been renamed or replaced since the last scan.
+    func hasLostOriginal(_ key: ManagedKey, on name: EndpointName) async -> Bool {
+        guard key.isUnexportable, key.replicas[name]?.isVerified == true,
+            let identity = key.generated?.identity,
+            case .failure(let failure) = await call(name, key.proving(identity), within: MigrationLimits.call)
+        else { return false }
+        return failure.kind == .keyNotFound
     }
 
     /// Completes the verdicts for objects that may not compute the key's recorded proof.

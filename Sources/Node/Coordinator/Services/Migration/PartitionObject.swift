@@ -18,6 +18,8 @@ struct PartitionObject: Sendable {
     var isVisible: Bool { !attributes.isEmpty }
     var name: ForeignObject { ForeignObject(attributes) }
     var isMasterKey: Bool { key?.master != nil }
+    /// True for a key that has no original on any token, and for the public half of a generated pair.
+    var isMadeByCluster: Bool = false
 
     /// Whether an application that looks for this name could get this object. A CMS finds master keys by label alone.
     func answers(to other: ForeignObject) -> Bool {
@@ -86,6 +88,7 @@ extension Catalog {
     func partitionObjects(of key: ManagedKey) -> [PartitionObject] {
         DirectoryPublisher.entries(of: key, partitions, [:]).map { entry in
             var object: PartitionObject = PartitionObject(entry)
+            object.isMadeByCluster = key.adopted == nil || entry.objectClass == CKO.PUBLIC_KEY
             if entry.objectClass != CKO.PUBLIC_KEY { (object.key, object.number) = (key, key.number) }
             return object
         }

@@ -5,7 +5,7 @@ import os
 import re
 import signal
 import subprocess
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
@@ -191,6 +191,16 @@ def differences(result):
         if kinds or "error" in one:
             found[one["object"]["label"]] = one.get("error", kinds)
     return found
+
+
+def conditions(cluster):
+    return {one["code"]: one for one in cluster.json("status", ok=None)["conditions"]}
+
+
+def metrics(cluster):
+    with closing(cluster.connect()) as connection:
+        connection.request("GET", "/metrics")
+        return connection.getresponse().read().decode()
 
 
 def kill_during(cluster, arguments, has_begun):

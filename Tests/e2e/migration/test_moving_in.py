@@ -1,19 +1,21 @@
 """Adoption and comparison of a whole token, with keys that no HSM can export."""
 
 import os
+import re
 import uuid
-from contextlib import closing
 
 import pytest
-from cryptography.hazmat.primitives.keywrap import aes_key_wrap
+from cryptography.hazmat.primitives.keywrap import aes_key_unwrap, aes_key_wrap
 
 from e2e.migration.estate import (
     attempt,
     certificate,
+    conditions,
     data,
     differences,
     direct,
     encrypt_cbc,
+    metrics,
     on_token,
     only,
     pair,
@@ -30,16 +32,6 @@ pytestmark = [
     pytest.mark.short,
     pytest.mark.cluster(nodes=1, endpoints=THREE, key=False, prepare=lambda cluster: cluster.await_service()),
 ]
-
-
-def conditions(cluster):
-    return {one["code"]: one for one in cluster.json("status", ok=None)["conditions"]}
-
-
-def metrics(cluster):
-    with closing(cluster.connect()) as connection:
-        connection.request("GET", "/metrics")
-        return connection.getresponse().read().decode()
 
 
 def holders(cluster, label):
@@ -154,6 +146,54 @@ def test_comparison_finds_every_difference_and_a_repeated_adoption_mends_them(cl
         assert session.flags(copy, "PRIVATE") == [True]
         session("C_Logout")
         assert session.find("hidden") == []
+
+
+def test_comparison_accepts_the_history_of_replicas_but_not_that_of_originals(cluster):
+    cluster.json("key-stores", "add", "HSM Keystore")
+    cluster.generate()
+    for name in THREE:
+        report(cluster, "compare", name)
+    under = os.urandom(32)
+    with direct(cluster, "hsm-a") as token:
+        key = token.aes("generated", ID=b"generated", SENSITIVE=True, EXTRACTABLE=True, **only("ENCRYPT", "DECRYPT"))
+        value = aes_key_unwrap(under, token.wrap(secret(token, "", under, TOKEN=False, WRAP=True), key))
+        for _ in range(3):
+            data(token, "settings", b"same")
+    assert "4 of 4 objects can be" in cluster.cli("endpoints", "adopt", "hsm-a", "--dry-run").stdout
+    cluster.json("partitions", "change", "default", "--allow-export", "true", "--yes")
+    report(cluster, "adopt", "hsm-a")
+    assert "agree in 5 objects" in cluster.cli("endpoints", "compare", "hsm-a").stdout
+    with direct(cluster, "hsm-a") as token:
+        token("C_DestroyObject", token.key("generated"))
+        secret(token, "generated", value)
+    found = differences(report(cluster, "compare", "hsm-a", ok=False))
+    assert found == {"generated": ["CKA_LOCAL", "CKA_ALWAYS_SENSITIVE"]}
+
+
+def test_distrusted_key_is_not_adopted_under_another_name(cluster):
+    values = {label: os.urandom(32) for label in ("CMS MK 4150", "suspended", "purged")}
+    with direct(cluster, "hsm-a") as token:
+        for label, value in values.items():
+            secret(token, label, value, **only("ENCRYPT", "DERIVE"))
+        pair(token, "ca")
+    report(cluster, "adopt", "hsm-a")
+    steps = [("compromise", label) for label in ("CMS MK 4150", "purged", "ca")]
+    for command, label in [*steps, ("suspend", "suspended"), ("destroy", "purged"), ("purge", "purged")]:
+        cluster.json("keys", command, label, "--yes")
+    with direct(cluster, "hsm-a") as token:
+        for label, new in (("CMS MK 4150", "CMS MK 4160"), ("suspended", "other"), ("purged", "third")):
+            token("C_DestroyObject", token.key(label))
+            secret(token, new, values[label], **only("ENCRYPT", "DERIVE"))
+        for handle in token.find("ca"):
+            token("C_SetAttributeValue", handle, {"LABEL": b"new ca", "ID": b"new"})
+        secret(token, "unrelated", os.urandom(32))
+    objects = report(cluster, "adopt", "hsm-a", ok=False)["objects"]
+    states = {
+        one["object"]["label"]: re.search(r"which is (\w+)", one["error"])[1] for one in objects if "error" in one
+    }
+    assert states == dict.fromkeys(["CMS MK 4160", "third", "new ca"], "compromised") | {"other": "suspended"}
+    command = "master-keys", "adopt", "CMS MK 4160", "--endpoint", "hsm-a", "--yes"
+    assert "compromised" in cluster.cli(*command, "--check-value", check_value(values["CMS MK 4150"]), ok=False).text
 
 
 def test_one_approval_covers_the_token_and_one_the_hand_over(cluster):

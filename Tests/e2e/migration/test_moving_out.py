@@ -1,10 +1,26 @@
 """The hand-over of a partition: what it refuses, what it leaves out, and the way to it after the loss of all nodes."""
 
 import os
+import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from e2e.migration.estate import data, differences, direct, observe, on_token, only, pair, report, secret, served
+from e2e.migration.estate import (
+    conditions,
+    data,
+    differences,
+    direct,
+    has_audited,
+    metrics,
+    observe,
+    on_token,
+    only,
+    pair,
+    report,
+    secret,
+    served,
+)
 from e2e.recovery.installation import restore
 from e2e.security.test_sealing import seal
 from e2e.support.commands import eventually, wait_for
@@ -13,6 +29,8 @@ from e2e.support.session import FIRST_KEY, Session, check_value, software_encryp
 from e2e.vendors import cms
 
 TWO = ["hsm-a", "hsm-b"]
+# Faults that stop a hand-over while it replaces the replica of a master key.
+STOPS = {"before the replacement": "C_DestroyObject 0x5", "after the destruction": "C_UnwrapKey 0x6"}
 
 
 def empty_token(cluster, name):
@@ -97,6 +115,8 @@ def test_only_hsm_leaves_and_returns(cluster):
         data(session, "settings", b"secret")
     expected = served(cluster)
 
+    assert "the cluster uses itself" in cluster.cli("keys", "destroy", "storage key", "--yes", ok=False).text
+
     # Nothing is irreversible before the comparison has succeeded.
     assert cluster.call("/v1/endpoints/hsm-a/hand-over", {"partition": "default"})[0] == 200
     with direct(cluster, "hsm-a") as token:
@@ -110,12 +130,112 @@ def test_only_hsm_leaves_and_returns(cluster):
 
     cluster.json("endpoints", "enable", "hsm-a")
     cluster.await_service()
-    history = "--ignore", "CKA_LOCAL", "--ignore", "CKA_ALWAYS_SENSITIVE", "--ignore", "CKA_NEVER_EXTRACTABLE"
     lost = dict.fromkeys(["issuing", "CMS MK 4150", "ca"], ["replicas"])
-    eventually(lambda: differences(report(cluster, "compare", "hsm-a", *history, ok=False)), lost)
+    eventually(lambda: differences(report(cluster, "compare", "hsm-a", ok=False)), lost)
     report(cluster, "adopt", "hsm-a")
-    report(cluster, "compare", "hsm-a", *history)
+    report(cluster, "compare", "hsm-a")
     eventually(lambda: served(cluster), expected)
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, endpoints=[*TWO, "hsm-c"])
+def test_keys_of_one_hsm_leave_with_it(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, "CMS MK 4150", os.urandom(32), b"mk", **only("ENCRYPT", "DERIVE"), EXTRACTABLE=False)
+        secret(token, "issuing", os.urandom(32), EXTRACTABLE=False)
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+    with cluster.application() as session:
+        # The application has renamed this key, so its replica has to be copied under the new name.
+        session("C_SetAttributeValue", session.key("issuing"), {"LABEL": b"renamed"})
+    with direct(cluster, "hsm-a") as token:
+        token("C_DestroyObject", token.key("issuing"))
+    assert report(cluster, "hand-over", "hsm-a", "--dry-run")["passed"]
+    report(cluster, "hand-over", "hsm-a")
+
+    eventually(lambda: {"keys-unusable", "replicas-missing", "keys-at-risk"} & conditions(cluster).keys(), set())
+    found = conditions(cluster)
+    assert "CMS MK 4150" in found["keys-handed-over"]["cause"] and "renamed" in found["keys-handed-over"]["cause"]
+    assert "critical" not in {one["severity"] for one in found.values()}
+    assert {"hsmcluster_master_keys_lacking_replicas 0", "hsmcluster_keys_stranded 0"} <= set(
+        metrics(cluster).splitlines()
+    )
+
+    # A key that is lost in another way is still a fault.
+    with direct(cluster, "hsm-b") as token:
+        secret(token, "lost", os.urandom(32), EXTRACTABLE=False)
+    report(cluster, "adopt", "hsm-b", "--allow-single-replica")
+    cluster.json("endpoints", "remove", "hsm-b", "--force", "--yes")
+    cause = conditions(cluster)["keys-unusable"]["cause"]
+    assert "lost" in cause and "renamed" not in cause
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(TWO, ""), awkward=False)
+def test_dry_run_finds_a_replica_that_cannot_be_renamed(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, "issuing", os.urandom(32), EXTRACTABLE=False)
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+    with direct(cluster, "hsm-a") as token:
+        token("C_DestroyObject", token.key("issuing"))
+    cluster.order("hsm-a", "vendor no-copy")
+    for options in (["--dry-run"], ["--ignore", "partition-only"]):
+        errors = differences(report(cluster, "hand-over", "hsm-a", *options, ok=False))
+        assert list(errors) == ["issuing"] and "does not copy its replica" in errors["issuing"]
+    assert cluster.endpoint("hsm-a")["inService"]
+
+    # Two requests finish it, as when an interrupted command is repeated at once.
+    cluster.order("hsm-a", "C_DestroyObject delay=100")
+    assert cluster.call("/v1/endpoints/hsm-a/hand-over", {"partition": "default"})[0] == 200
+    written = {"type": "secret-key", "label": "issuing", "id": b"issuing".hex()}
+    assert cluster.call("/v1/endpoints/hsm-a/hand-over/objects", written)[0] == 200
+
+    def finish(_):
+        step = {"listing": str(uuid.uuid4())}
+        return wait_for("the end", lambda: cluster.call("/v1/endpoints/hsm-a/hand-over/finish", step)[1]["finished"])
+
+    with ThreadPoolExecutor() as pool:
+        assert list(pool.map(finish, range(2))) == [True, True]
+    assert list(on_token(cluster, "hsm-a")) == [("SECRET_KEY", b"issuing")]
+
+
+@pytest.mark.parametrize(
+    "interruption",
+    [pytest.param("none", marks=pytest.mark.short), *(pytest.param(one, marks=pytest.mark.long) for one in STOPS)],
+)
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(TWO, "aws"))
+def test_master_key_leaves_on_an_hsm_that_modifies_nothing(cluster, interruption):
+    label = cluster.generate()["label"]
+    expected = cms.card_key(cluster, label)
+    report(cluster, "compare", "hsm-a")
+    if interruption != "none":
+        cluster.order("hsm-a", STOPS[interruption])
+        cluster.cli("endpoints", "hand-over", "hsm-a", "--yes", ok=False)
+        assert has_audited(cluster, "endpoint.hand-over-erase")
+        cluster.order("hsm-a")
+    report(cluster, "hand-over", "hsm-a")
+    with cms.direct(cluster, "hsm-a") as token:
+        assert token.flags(token.key(label), "EXTRACTABLE") == [False]
+        assert token.derive(token.key(label), cms.BLOCK) == expected
+
+    # The last HSM cannot get the key from another one.
+    assert differences(report(cluster, "hand-over", "hsm-b", ok=False)) == {label: ["CKA_EXTRACTABLE"]}
+    assert cluster.endpoint("hsm-b")["inService"]
+    report(cluster, "hand-over", "hsm-b", "--ignore", "CKA_EXTRACTABLE")
+
+
+@pytest.mark.long
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys([*TWO, "hsm-c"], "aws"))
+def test_abandoned_hand_over_returns_an_hsm_that_modifies_nothing(cluster):
+    label = cluster.generate()["label"]
+    eventually(lambda: len(cluster.holders(label)), 3)
+    (key,) = cluster.json("master-keys", "list")
+    source = next(one["endpoint"] for one in key["replicas"] if one.get("source"))
+    cluster.order(source, STOPS["before the replacement"])
+    cluster.cli("endpoints", "hand-over", source, "--yes", ok=False)
+    assert source not in cluster.holders(label)
+    cluster.order(source)
+    cluster.json("endpoints", "enable", source)
+    eventually(lambda: len(cluster.holders(label)), 3)
 
 
 @pytest.mark.short

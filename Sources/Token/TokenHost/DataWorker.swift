@@ -13,8 +13,6 @@ final class DataWorker: RingWorker {
     private static let attempts = 6
     /// How often the keys of one request may be replaced under it.
     private static let replacedHandles = 3
-    /// The most handles that are kept; then all are found anew.
-    private static let keptHandles = 65_536
 
     let service: DataService
     private var own: DataSession?
@@ -346,41 +344,6 @@ final class DataWorker: RingWorker {
         let opened = try openSession()
         own = opened
         return opened
-    }
-
-    /// The handle of an object in this process.
-    func find(
-        _ reference: ObjectReference, _ client: DataClient, _ absent: DataRefusal = .keyHandle
-    ) throws -> ObjectHandle {
-        guard case .clusterKey(let objectClass, let identifier) = reference else {
-            return try usableHandle(of: ownObject(reference, client).owned)
-        }
-        guard let found = try tokenObject(objectClass, identifier) else { throw absent }
-        return found
-    }
-
-    /// Finds a token object. Session objects must not match: they belong to other clients, who choose their CKA_ID.
-    func tokenObject(_ objectClass: UInt64, _ identifier: [UInt8]) throws -> ObjectHandle? {
-        let reference = ObjectReference.clusterKey(objectClass: objectClass, identifier: identifier)
-        let known: ObjectHandle? = service.handles.withLock { handles in
-            handles[reference].flatMap { $0.isValid ? $0 : handles.removeValue(forKey: reference) }
-        }
-        if let known, known.isValid { return known }
-        if known != nil { service.proofs.invalidate(identifier) }
-        let objectClass = ObjectClass(rawValue: UInt(objectClass))
-        guard
-            let found = try ownSession().session.findReplica(of: identifier, objectClass)
-                ?? tokenOperator().referencedOriginal(of: identifier, objectClass)
-        else { return nil }
-        // Without a policy there is no list of keys that would exclude the transport key.
-        if service.policy == nil, found.identity[.label]?.hasPrefix(TokenOperator.transportLabel) == true {
-            return nil
-        }
-        service.handles.withLock { handles in
-            if handles.count >= Self.keptHandles { handles = [:] }
-            handles[reference] = found
-        }
-        return found
     }
 
     /// Wraps and unwraps session keys.

@@ -46,23 +46,38 @@ extension TokenOperator {
         var key = ApplicationKey(mechanism: kind.generation, template: template, publicTemplate: nil)
         key.isImported = true
         if kind.hasLengthAttribute {
-            var length = attributes[.valueLength] ?? 0
-            // Some tokens do not tell it of what was unwrapped. Key wrap adds 8 bytes, to whole blocks of 8, which AES
-            // keys are and nearly all others.
-            if length == 0 {
-                guard let destinations = try destinations() else {
-                    key.lacksLength = true
-                    return (key, kind)
-                }
-                let packages = try destinations.lazy.map { try export(object, key, for: $0) }
-                guard let package = packages.first(where: \.showsLength) else {
-                    throw EndpointFailure(.keyMismatch, detail: "the token does not report the key length")
-                }
-                length = UInt(package.encryptedKey.count) - 8
+            var length: UInt? = attributes[.valueLength].flatMap { $0 == 0 ? nil : $0 }
+            if length == nil, let destinations = try destinations() {
+                length = try measureLength(of: object, type, key, destinations)
             }
-            key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(length)))
+            if let length {
+                key.template.append(ObjectAttribute(CKA.VALUE_LEN, number: UInt64(length)))
+            } else {
+                key.lacksLength = true
+            }
         }
         return (key, kind)
+    }
+
+    /// SoftHSM does not report the length of a key that was unwrapped, and opencryptoki not that of one that was
+    /// created from its value. Nil if the HSM refuses to wrap the key.
+    private func measureLength(
+        of object: ObjectHandle, _ type: KeyType, _ key: ApplicationKey, _ destinations: [TransportPublicKey]
+    ) throws -> UInt? {
+        for destination in destinations {
+            // Key wrap adds 8 bytes to whole blocks of 8, which AES keys are and nearly all others.
+            let package: WrappedKey? = try unlessPolicyRefuses { try export(object, key, for: destination) }
+            if let package, package.showsLength { return UInt(package.encryptedKey.count) - 8 }
+        }
+        guard let wrapped = try unlessPolicyRefuses({ try wrapDirectly(object, for: transportKey()) }) else {
+            return nil
+        }
+        let copy: ObjectHandle = try unwrap(
+            wrapped, template: DerivedTemplate.unreadable(type), secretBytes: nil)
+        guard let length = try withTemporary(copy, { try session.attribute(.valueLength, of: $0) }),
+            length > 0
+        else { throw EndpointFailure(.keyMismatch, detail: "the token does not report the key length") }
+        return length
     }
 
     /// The key with this label and CKA_ID.

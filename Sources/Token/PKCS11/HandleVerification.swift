@@ -142,6 +142,13 @@ extension Session {
             throw error
         }
         try compare(values, with: object, mayBeDestroyed: mayBeDestroyed)
+        guard try object.binding?.holds(for: object, in: self) != false else { throw reassign(object) }
+    }
+
+    private func reassign(_ object: ObjectHandle) -> PKCS11Error {
+        object.record?.markReassigned()
+        registry.noteChange(of: object)
+        return Self.stale
     }
 
     private func compare(_ values: Template, with object: ObjectHandle, mayBeDestroyed: Bool = false)
@@ -149,9 +156,7 @@ extension Session {
     {
         guard let record = object.record else { return }
         guard values.includes(object.identity), record.alias?.tag?.isContradicted(by: values) != true else {
-            record.markReassigned()
-            registry.noteChange(of: object)
-            throw Self.stale
+            throw reassign(object)
         }
         // Whatever responds for a destroyed session object is another one, even if neither has a tag.
         try requireValid(object, mayBeDestroyed: mayBeDestroyed && record.owner == nil)

@@ -2,7 +2,7 @@
 // call whose handle was verified, the same key has been used, and the handle needs no read. Triple DES keys are left
 // out, because an HSM may limit the number of blocks that they encrypt.
 
-/// What a token key has shown. It ends with the key's record, or when a call contradicts it.
+/// What a token key has shown. It ends with the key's record or binding, or when a call contradicts it.
 struct KnownBlock: Sendable {
     static let bytes: Int = 16
     /// Random, so that the ciphertext is no subkey of a MAC and no card's key.
@@ -28,7 +28,11 @@ extension Session {
         by encrypt: ([UInt8], ObjectHandle) throws(PKCS11Error) -> [UInt8]
     ) throws(PKCS11Error) -> [UInt8] {
         guard let record = key.record else { return try encrypt(data, key) }
-        var known: KnownBlock = record.knownBlock.withLock { $0 } ?? KnownBlock()
+        func withStored<Value: Sendable>(_ body: (inout KnownBlock?) -> Value) -> Value {
+            guard let binding = key.binding else { return record.knownBlock.withLock { body(&$0) } }
+            return binding.knownBlock.withLock { body(&$0) }
+        }
+        var known: KnownBlock = withStored { $0 } ?? KnownBlock()
         guard known.fits(after: data.count) else { return try encrypt(data, key) }
         var input: [UInt8] = data + KnownBlock.plaintext
         defer { input.wipe() }
@@ -41,20 +45,20 @@ extension Session {
             else { throw error }
             let plain: [UInt8] = try encrypt(data, key)
             known.refusal = (data.count, ModuleCalls.now())
-            record.knownBlock.withLock { $0 = known }
+            withStored { $0 = known }
             return plain
         }
         defer { output.wipe() }
         let block: [UInt8] = Array(output.suffix(KnownBlock.bytes))
         guard output.count == input.count, known.ciphertext ?? block == block else {
             // The handle names another key, or the HSM has miscalculated this time or the first.
-            record.knownBlock.withLock { $0 = nil }
+            withStored { $0 = nil }
             return try encrypt(data, key)
         }
         if known.ciphertext == nil { try verifyDeferred(key) } else { try requireValid(key) }
         if known.ciphertext == nil || data.count > known.acceptedBytes {
             (known.ciphertext, known.acceptedBytes) = (block, max(known.acceptedBytes, data.count))
-            record.knownBlock.withLock { $0 = known }
+            withStored { $0 = known }
         }
         return output.withUnsafeBufferPointer { Array($0[..<data.count]) }
     }

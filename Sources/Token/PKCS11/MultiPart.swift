@@ -26,8 +26,10 @@ extension Session {
         let keys = (key.map { [$0] } ?? []) + mechanism.objects
         let memory = ParameterMemory()
         var hasBegun: Bool = false
+        // The verification of the keys has to know that this session is occupied.
+        let earlierKeys: [ObjectHandle]? = operationKeys.updateValue(keys, forKey: function)
         defer {
-            if hasBegun { operationMemory[function] = memory }
+            if hasBegun { operationMemory[function] = memory } else { operationKeys[function] = earlierKeys }
             if hasBegun, registry.hidesSessionObjects {
                 claimed.insert(function)
                 state.claim(function.initialization)
@@ -37,7 +39,6 @@ extension Session {
             try callInit(function, key?.rawValue ?? 0, mechanism, memory)
             hasBegun = true
         }
-        operationKeys[function] = keys
         outputBounds[function] = OutputBound(mechanism)
     }
 

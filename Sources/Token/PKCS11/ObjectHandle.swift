@@ -16,6 +16,8 @@ package struct ObjectHandle: Hashable, Sendable {
     private let createdShape: ObjectShape?
     /// See `deferringVerification`.
     private(set) var defersVerification: Bool = false
+    /// Set if the verification also has to show the key's value.
+    package var binding: ValueBinding?
 
     init(
         _ rawValue: CK_OBJECT_HANDLE, identity: Template = Template(), record: ObjectRecord? = nil,

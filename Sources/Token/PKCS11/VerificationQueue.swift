@@ -106,7 +106,10 @@ final class VerificationQueue: @unchecked Sendable {
     }
 
     private func queuedRead(of object: ObjectHandle) -> Read? {
-        queued.first { $0.object.record === object.record && $0.object.identity == object.identity }
+        queued.first {
+            $0.object.record === object.record && $0.object.binding === object.binding
+                && $0.object.identity == object.identity
+        }
     }
 
     private func add(_ object: ObjectHandle, hasHelper: Bool) -> Read {

@@ -29,10 +29,10 @@ extension DataWorker {
         if let known, known.isValid { return known }
         if known != nil { service.proofs.invalidate(identifier) }
         let objectClass: ObjectClass = ObjectClass(rawValue: UInt(objectClass))
-        guard
-            let found = try ownSession().session.findReplica(of: identifier, objectClass)
-                ?? tokenOperator().referencedOriginal(of: identifier, objectClass)
-        else { return nil }
+        let replica: ObjectHandle? = try ownSession().session.findReplica(of: identifier, objectClass) {
+            try tokenOperator().referencedOriginal(of: identifier, objectClass)
+        }
+        guard let found = replica else { return nil }
         // Without a policy there is no list of keys that would exclude the transport key.
         if service.policy == nil, found.identity[.label]?.hasPrefix(TokenOperator.transportLabel) == true {
             return nil

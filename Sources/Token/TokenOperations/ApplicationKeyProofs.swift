@@ -41,6 +41,16 @@ extension TokenOperator {
         return (proofs[0], attributes)
     }
 
+    /// The proof of one object. The description of a pair must include its public half.
+    func proof(of object: ObjectHandle, _ key: ApplicationKey, _ challenge: [UInt8]) throws -> KeyProof {
+        guard let kind = key.kind else {
+            throw EndpointFailure(.invalidRequest, detail: "the key's type is unknown")
+        }
+        return try kind.isPair
+            ? pairProof(object, kind, key, key.publicAttributes, challenge)
+            : secretProof(object, kind, key, challenge)
+    }
+
     private func absent(_ specification: ObjectSpecification) throws -> KeyProof {
         throw EndpointFailure(
             .keyNotFound,

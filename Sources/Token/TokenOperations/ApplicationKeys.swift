@@ -115,10 +115,9 @@ extension TokenOperator {
     /// Brings the key in; true when it stood there already. Whether that one is the same key is for its proof to say.
     func importObject(_ specification: ObjectSpecification, _ wrapped: WrappedKey) throws -> Bool {
         func create() throws -> ObjectHandle { try unwrapReplica(.application(specification), wrapped) }
-        if try finishReplica(.application(specification), create: create) {
-            try restrictOrReplace(.application(specification), create: create)
-            if try adoptObject(specification) != nil { return true }
-        }
+        let exists: Bool = try finishReplica(
+            .application(specification), restricts: !specification.isExtractable, create: create)
+        if exists, try adoptObject(specification) != nil { return true }
         let key = try create()
         // Another node's import may have come in between: leave one object (see ImportKey.swift).
         guard try objects(specification, isExpected: false, needsLabel: false).count > 1 else { return false }

@@ -30,8 +30,7 @@ extension TokenOperator {
                     detail:
                         "card computation: the derivation does not produce a key of type \(kind.rawValue)")
             }
-            let master = try existingKey(identity: identity, algorithm: algorithm)
-            return try compute(computation, plan, from: master, algorithm, kind)
+            return try withMaster(identity, algorithm) { try compute(computation, plan, from: $0, kind) }
         }
     }
 

@@ -25,9 +25,18 @@ extension TokenOperator {
                 throw EndpointFailure(.invalidRequest, detail: "diversify: \(error)")
             }
         }
+        return try withMaster(identity, algorithm) { try derive(plans, from: $0, reveals: reveals) }
+    }
+
+    /// Runs `body` with the remembered object of a master key, and again after a search if that is no longer valid.
+    func withMaster<Value>(
+        _ identity: [UInt8], _ algorithm: KeyAlgorithm, _ body: (MasterObject) throws -> Value
+    )
+        throws -> Value
+    {
         if let known = masters[identity], known.algorithm == algorithm, known.handle.isValid {
             do {
-                return try derive(plans, from: known, reveals: reveals)
+                return try body(known)
             } catch let error as PKCS11Error where error.isInvalidHandle {
                 // It was made anew meanwhile.
                 masters[identity] = nil
@@ -37,7 +46,7 @@ extension TokenOperator {
         let master = try masterObject(key, algorithm)
         if masters.count >= MasterObject.kept { masters = [:] }
         masters[identity] = master
-        return try derive(plans, from: master, reveals: reveals)
+        return try body(master)
     }
 
     /// Carries a plan out with the master key object `key`.
@@ -96,10 +105,9 @@ extension TokenOperator {
 
     /// What a card's key makes of blocks. The token computes it where it makes such a key and encrypts with it.
     func compute(
-        _ computation: CardComputation, _ plan: DiversificationPlan, from key: ObjectHandle,
-        _ algorithm: KeyAlgorithm, _ kind: CardKeyKind
+        _ computation: CardComputation, _ plan: DiversificationPlan, from master: MasterObject,
+        _ kind: CardKeyKind
     ) throws -> [UInt8] {
-        let master = try masterObject(key, algorithm)
         var template = DerivedTemplate.card(plan.kind.keyType(bytes: plan.keyBytes))
         if plan.kind == .aes { template[.valueLength] = UInt(plan.keyBytes) }
         if master.mayDerive, let data = plan.encryptedData,

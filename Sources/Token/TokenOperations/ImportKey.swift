@@ -18,8 +18,8 @@ extension TokenOperator {
                 detail: "import: the wrapped key is not \(specification.algorithm.displayName)")
         }
         func create() throws -> ObjectHandle { try unwrapReplica(.master(specification), wrapped) }
-        let exists: Bool = try finishReplica(.master(specification), create: create)
-        if exists { try restrictOrReplace(.master(specification), create: create) }
+        let exists: Bool = try finishReplica(
+            .master(specification), restricts: !specification.isExtractable, create: create)
         guard exists, let existing = try adopt(specification)
         else { return try yield(create(), specification) }
         var probe = specification

@@ -20,7 +20,7 @@ extension TokenOperator {
     }
 
     /// The token objects with this class, label and CKA_ID. The label may lack a vendor's suffix.
-    /// - Parameter bindsValue: The handles also become invalid if they pass to another key with the same name.
+    /// - Parameter bindsValue: The identity of each handle includes the key's check value or modulus, if it has one.
     func nativeObjects(_ object: ForeignObject, bindsValue: Bool = false) throws -> [ObjectHandle] {
         let (name, objectClass): (ForeignKey, ObjectClass) = (
             object.name, ObjectClass(rawValue: UInt(object.objectClass))
@@ -48,7 +48,7 @@ extension TokenOperator {
                 let value: AttributeKey<[UInt8]> = objectClass == .secretKey ? .checkValue : .modulus
                 do throws(PKCS11Error) {
                     identity[value] = try session.attribute(value, of: found).flatMap {
-                        $0.isEmpty ? nil : $0
+                        $0.allSatisfy { $0 == 0 } ? nil : $0
                     }
                 } catch {
                     // Not every HSM has a check value.

@@ -1,6 +1,6 @@
 // Creates and follows an `OriginalReference`. Only code that computes with a key follows one, so nothing that changes
 // or destroys replicas gets the handle of an original. The application can replace its original at any time, so each
-// search for one ends with a proof of its value.
+// search for one ends with a proof of its value, and the handle is bound to that value.
 
 import ClusterModel
 import PKCS11
@@ -25,8 +25,8 @@ extension TokenOperator {
         guard !targets.isEmpty else { return nil }
         var found: ObjectHandle?
         for target in targets where found == nil {
-            found = try nativeObjects(target.name, bindsValue: true).first {
-                try isOriginal($0, of: target, identity)
+            for object in try nativeObjects(target.name, bindsValue: true) where found == nil {
+                found = try bound(object, to: target, identity)
             }
         }
         let isBroken: Bool = found == nil
@@ -37,17 +37,43 @@ extension TokenOperator {
         return found
     }
 
-    private func isOriginal(_ object: ObjectHandle, of target: OriginalReference, _ identity: [UInt8]) throws
-        -> Bool
+    /// The handle with a binding to the key's value; nil if the object is another key.
+    private func bound(_ object: ObjectHandle, to target: OriginalReference, _ identity: [UInt8]) throws
+        -> ObjectHandle?
     {
+        let (key, proof): (ApplicationKey, KeyProof)
         do {
-            return try probe(of: object, target.name, identity) { key in
+            (key, proof) = try probe(of: object, target.name, identity) { key in
                 var chosen: ApplicationKey = key
                 chosen.proofMechanism = target.use
                 return [chosen]
-            }.1 == target.probe
+            }
         } catch let failure as EndpointFailure where failure == .wrongPrivateKey {
-            return false
+            return nil
+        }
+        guard proof.probe.prefix(Self.probeDigits) == target.probe else { return nil }
+        var handle: ObjectHandle = object
+        let showsValue: Bool = object.identity[.checkValue] != nil || object.identity[.modulus] != nil
+        handle.binding = ValueBinding(
+            proof: showsValue ? nil : repetition(of: proof, by: key, challenge: SHA256.hash(identity)))
+        return handle
+    }
+
+    /// Any error but that of a failing or busy HSM ends the binding, and leaves the verdict to the next search.
+    private func repetition(of expected: KeyProof, by key: ApplicationKey, challenge: [UInt8])
+        -> ValueBinding.Proof
+    {
+        // The cache holds handles, and with them this closure.
+        return {
+            [weak cache] (session: consuming Session, object: ObjectHandle) throws(PKCS11Error) -> Bool in
+            let prover: TokenOperator = TokenOperator(session: session, cache: cache ?? TokenCache())
+            do {
+                return try prover.proof(of: object, key, challenge).matches(expected)
+            } catch let error as PKCS11Error where error.isTransient && !error.isInvalidHandle {
+                throw error
+            } catch {
+                return false
+            }
         }
     }
 
@@ -80,11 +106,14 @@ extension TokenOperator {
         }
         guard try referencedOriginal(of: identity, objectClass) == nil else { return true }
         for stale in try references(to: identity) { try session.destroyObject(stale.object) }
-        let (use, probe): (MechanismUse?, String) = try probe(
+        let (key, proof): (ApplicationKey, KeyProof) = try probe(
             of: original, name, identity, choices: \.permittedProofs)
         var template: Template = Self.unusableKey(identifier: OriginalReference.identifier(of: identity))
         template[.label] =
-            OriginalReference(replicaLabel: label, original: name.name, use: use, probe: probe).label
+            OriginalReference(
+                replicaLabel: label, original: name.name, use: key.proofMechanism,
+                probe: String(proof.probe.prefix(Self.probeDigits))
+            ).label
         let created: ObjectHandle? = try unlessPolicyRefuses { try generateKey(.aesKeyGeneration, template) }
         // An HSM can shorten a label without an error.
         guard try referencedOriginal(of: identity, objectClass) == nil else { return false }
@@ -98,13 +127,13 @@ extension TokenOperator {
     private func probe(
         of object: ObjectHandle, _ name: ForeignObject, _ identity: [UInt8],
         choices: (ApplicationKey) -> [ApplicationKey]
-    ) throws -> (MechanismUse?, String) {
+    ) throws -> (ApplicationKey, KeyProof) {
         let reply: HSMReply = try describe(
             object, named: name, challenge: SHA256.hash(identity), options: DescriptionOptions(),
             choices: choices)
         guard case .foreignKey(let key, let proof, _) = reply else {
             throw EndpointFailure(.invalidRequest, detail: "the original is not a key")
         }
-        return (key.proofMechanism, String(proof.probe.prefix(Self.probeDigits)))
+        return (key, proof)
     }
 }

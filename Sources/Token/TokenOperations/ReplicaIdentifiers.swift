@@ -26,9 +26,10 @@ enum ReplicaIdentifier {
 
 extension Session {
     /// One token object of a key, under any of its CKA_IDs.
-    package mutating func findReplica(of identity: [UInt8], _ objectClass: ObjectClass) throws(PKCS11Error)
-        -> ObjectHandle?
-    {
+    /// - Parameter original: Follows the key's `OriginalReference`, which takes fewer searches than the alternatives.
+    package mutating func findReplica(
+        of identity: [UInt8], _ objectClass: ObjectClass, original: () throws -> ObjectHandle?
+    ) throws -> ObjectHandle? {
         // The class of a private key does not tell which mechanisms suit it. Reading its type here costs no request.
         var read: [SizedAttribute] = Self.keyIdentity
         if objectClass == .privateKey {
@@ -42,7 +43,7 @@ extension Session {
             let found: [ObjectHandle] = try findTokenObjects(matching: template, limit: 1) {
                 session, object throws(PKCS11Error) in try session.attributes(of: object, sized: read)
             }
-            if let first = found.first { return first }
+            if let first = try found.first ?? (identifier == identity ? original() : nil) { return first }
         }
         return nil
     }
@@ -65,11 +66,13 @@ extension TokenOperator {
         for identifier in alternatives where known.contains(identifier) {
             found += try objects(withAlternative: identifier, classes)
         }
+        if found.isEmpty, orOriginal {
+            found = try classes.compactMap { try referencedOriginal(of: identity, $0) }
+        }
         for identifier in alternatives where isExpected && found.isEmpty && !known.contains(identifier) {
             found = try objects(withAlternative: identifier, classes)
         }
-        guard found.isEmpty, orOriginal else { return found }
-        return try classes.compactMap { try referencedOriginal(of: identity, $0) }
+        return found
     }
 
     /// Creates a replica under the first of the key's CKA_IDs that the token accepts.

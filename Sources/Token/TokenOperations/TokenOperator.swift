@@ -52,6 +52,13 @@ package final class TokenOperator {
         }
     }
 
+    /// Works in a session that the caller has opened or borrowed.
+    init(session: consuming Session, cache: TokenCache) {
+        token = session.token
+        self.cache = cache
+        self.session = session
+    }
+
     deinit {
         // A session is given up after a failure, which a damaged intermediate key may have caused.
         let handle: ObjectHandle? = intermediateKey?.handle

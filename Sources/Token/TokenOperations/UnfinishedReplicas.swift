@@ -12,29 +12,21 @@ extension TokenOperator {
     private static let unfinishedLimit = 4
 
     /// Replaces the objects that an interrupted call has left. Returns false if the token has no object of the key.
-    func finishReplica(_ replica: ReplicaSpecification, create: () throws -> ObjectHandle) throws -> Bool {
+    /// - Parameter restricts: Also makes the objects non-extractable, and replaces those that the HSM does not modify.
+    func finishReplica(
+        _ replica: ReplicaSpecification, restricts: Bool = false, create: () throws -> ObjectHandle
+    ) throws -> Bool {
         let existing = try objects(of: replica, isExpected: false)
         guard !existing.isEmpty else { return false }
         let challenge = try session.randomBytes(Self.adoptionChallengeBytes)
-        let unfinished = try existing.filter { try isUnfinished($0, replica, challenge) }
-        if !unfinished.isEmpty {
-            try replace(unfinished, among: existing, replica, challenge: challenge, create: create)
+        let obsolete: [ObjectHandle] = try existing.filter { object in
+            try isUnfinished(object, replica, challenge)
+                || restricts && unlessPolicyRefuses { try restrict(object) } == nil
+        }
+        if !obsolete.isEmpty {
+            try replace(obsolete, among: existing, replica, challenge: challenge, create: create)
         }
         return true
-    }
-
-    /// Makes the existing objects of a replica non-extractable if it has to be, and replaces those that the HSM does
-    /// not modify.
-    func restrictOrReplace(_ replica: ReplicaSpecification, create: () throws -> ObjectHandle) throws {
-        guard !replica.isExtractable else { return }
-        let existing: [ObjectHandle] = try objects(of: replica, isExpected: false)
-        let fixed: [ObjectHandle] = try existing.filter { object in
-            try unlessPolicyRefuses { try restrict(object) } == nil
-        }
-        guard !fixed.isEmpty else { return }
-        try replace(
-            fixed, among: existing, replica, challenge: session.randomBytes(Self.adoptionChallengeBytes),
-            create: create)
     }
 
     func objects(of replica: ReplicaSpecification, isExpected: Bool = true) throws -> [ObjectHandle] {
@@ -107,14 +99,11 @@ extension TokenOperator {
             try demand(object, is: key.algorithm, identity: key.identity)
             return try proof(of: object, key.algorithm, challenge: challenge)
         case .application(let specification):
-            let (key, kind) = (specification.key, try specification.kind())
             guard try session.attribute(.keyType, of: object) == specification.keyType() else {
                 throw EndpointFailure(
                     .keyMismatch, detail: "a different key has the CKA_ID of \(specification.label)")
             }
-            return try kind.isPair
-                ? pairProof(object, kind, key, key.publicAttributes, challenge)
-                : secretProof(object, kind, key, challenge)
+            return try proof(of: object, specification.key, challenge)
         }
     }
 }

@@ -45,11 +45,12 @@ def test_originals_serve_as_replicas(cluster, lock):
         pair(token, "ca", **lock)
         pair(token, "web", is_rsa=True, **lock)
     original = on_token(cluster, "hsm-a", skips_cluster=True)
-    for options in (["--dry-run"], []):
+    for options in (["--dry-run"], [], []):
         objects = report(cluster, "adopt", "hsm-a", "--allow-single-replica", *options)["objects"]
         keys = {one["object"]["label"]: one["object"] for one in objects if "replicas" in one["object"]}
         assert len(keys) == 5 and all("uses the original on hsm-a" in one["detail"] for one in keys.values())
         assert keys["cloned | key "]["replicas"] == TWO and "--allow-export" not in str(keys)
+        assert "original on hsm-a and hsm-b" in keys["cloned | key "]["detail"]
     report(cluster, "compare", "hsm-a", *(["--ignore", "CKA_EXTRACTABLE"] if lock["EXTRACTABLE"] else []))
     if not lock["EXTRACTABLE"]:
         eventually(lambda: served(cluster), original)
@@ -182,3 +183,47 @@ def test_keys_that_were_adopted_after_a_backup_are_recovered(cluster):
     result = wait_for("the recovery", lambda: cluster.try_json("master-keys", "recover", "--yes"))
     assert (len(result["recovered"]), result["left"]) == (2, [])
     assert card_key(cluster, MASTER) == software_encrypt(master, BLOCK)
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(TWO, ""))
+def test_error_of_the_hsm_is_not_taken_for_an_answer(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, "issuing", os.urandom(24), KEY_TYPE="CKK_DES3", **LOCKED)
+    cluster.order("hsm-a", "C_CopyObject 0x30")
+    plan = report(cluster, "adopt", "hsm-a", "--dry-run", "--allow-single-replica", ok=False)
+    assert "DEVICE_ERROR" in differences(plan)["issuing"]
+    cluster.order("hsm-a")
+    cluster.await_service()
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+
+    # The comparison of the original encrypts. Only the way from the replica to a triple DES original decrypts.
+    cluster.order("hsm-a", "C_Decrypt 0x30")
+    assert "DEVICE_ERROR" in differences(report(cluster, "compare", "hsm-a", ok=False))["issuing"]
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(TWO, "aws"))
+def test_key_that_cannot_be_compared_with_a_compromised_one(cluster):
+    value = os.urandom(32)
+    with direct(cluster, "hsm-a") as token:
+        secret(token, MASTER, value, **only("ENCRYPT", "DERIVE"), EXTRACTABLE=False)
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+    cluster.json("keys", "compromise", MASTER, "--yes")
+    with direct(cluster, "hsm-a") as token:
+        token("C_DestroyObject", token.key(MASTER))
+        secret(token, "again", value, **only("WRAP"), EXTRACTABLE=False)
+        secret(token, "unrelated", os.urandom(32), **only("WRAP"), EXTRACTABLE=False)
+    again, unrelated = report(cluster, "adopt", "hsm-a", "--allow-single-replica", ok=False)["objects"]
+    assert "which is compromised" in again["error"]
+    assert unrelated["object"]["adopted"] and "cannot be compared" in unrelated["object"]["detail"]
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors=dict.fromkeys(TWO, "no-export no-copy"))
+def test_dry_run_predicts_that_a_readable_original_cannot_be_the_replica(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, "readable", os.urandom(32), SENSITIVE=False)
+    for options in (["--dry-run"], []):
+        errors = differences(report(cluster, "adopt", "hsm-a", "--allow-single-replica", *options, ok=False))
+        assert "value is readable" in errors["readable"]

@@ -52,7 +52,7 @@ extension ClusterKeys {
         guard node.catalog.endpoints[request.endpoint]?.takesPart == true, let original = key.adopted?.object
         else { return nil }
         // A replacement may have another CKA_ID.
-        let others = await search(request.endpoint, for: request.label)
+        let others = try await search(request.endpoint, for: request.label)
             .filter { Self.isForeign($0, node.catalog) && DecoratedLabel.plain($0.label) == key.label }
             .map { ForeignKey(label: $0.label, identity: $0.identity) }.filter { $0 != original }
         var otherCheckValue: String?

@@ -288,7 +288,8 @@ extension ClusterKeys {
         func isWanted(_ object: KeyObject) -> Bool {
             Self.isForeign(object, catalog) && object.label == request.label
         }
-        var foreign = await search(request.endpoint, for: request.label).filter(isWanted)
+        // The scan below reports an HSM that does not respond.
+        var foreign = (try? await search(request.endpoint, for: request.label))?.filter(isWanted) ?? []
         if foreign.isEmpty {
             // A module may list a label with a suffix by which it cannot be found.
             let result = await list(request.endpoint, .scan(labelPrefix: KeyLabel.prefix))

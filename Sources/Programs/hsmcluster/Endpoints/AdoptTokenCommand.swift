@@ -81,7 +81,7 @@ extension Endpoints {
             let changed: Int = report.objects.objectCount { $0.error == nil && !$0.agrees }
             let total: Int = report.objects.objectCount()
             var text: String =
-                "\(total - failed) of \(counted(total, "object")) \(dryRun ? "can be" : "are") in "
+                "\(total - failed) of \(counted(total, "object")) \(dryRun ? "can be" : total == 1 ? "is" : "are") in "
                 + "partition \(report.partition.printable). Redundant keys: \(replicas.count { $0 > 1 }). "
                 + "Keys on one HSM: \(replicas.count { $0 < 2 }). Objects with other attributes: \(changed)."
             if dryRun { return text + " Nothing was changed." }

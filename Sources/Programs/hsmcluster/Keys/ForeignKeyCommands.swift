@@ -112,8 +112,9 @@ extension MasterKey {
                 The key must match the check value, and keeps its label, number, CKA_ID and uses. The cluster \
                 creates its own copy on the token under another label, and replicates it. The original is not \
                 modified. A non-extractable key gets a replica on each HSM to which the vendor's tools have \
-                copied it. Adopting a key again adds the uses of the original, or those given with --use, to all \
-                replicas. 'endpoints adopt' adopts a whole token.
+                copied it. Keep the originals of such a key, because the cluster computes with them where the HSM \
+                makes no copy. Adopting a key again adds the uses of the original, or those given with --use, to \
+                all replicas. 'endpoints adopt' adopts a whole token.
 
                 Example:
                   hsmcluster master-keys adopt "CMS MK 4099" --endpoint hsm-a --check-value 7DF76B

@@ -33,6 +33,9 @@ enum Output {
 
 /// Rows under headings, each column as wide as its longest cell.
 struct Table {
+    /// A longer cell shifts only its own row.
+    private static let widestColumn: Int = 80
+
     var headings: [String]
     var rows: [[String]] = []
 
@@ -44,11 +47,13 @@ struct Table {
     func text(otherwise: String) -> String {
         guard !rows.isEmpty else { return otherwise }
         let all = [headings] + rows
-        let widths = headings.indices.map { column in all.map { $0[column].count }.max() ?? 0 }
+        let widths = headings.indices.map { column in
+            all.map { $0[column].count }.filter { $0 <= Self.widestColumn }.max() ?? 0
+        }
         return all.map { row in
             var line = ""
             for (cell, width) in zip(row.dropLast(), widths) {
-                line += cell + String(repeating: " ", count: width - cell.count + 2)
+                line += cell + String(repeating: " ", count: max(0, width - cell.count) + 2)
             }
             return line + (row.last ?? "")
         }.joined(separator: "\n")

@@ -243,7 +243,10 @@ extension ClusterMigration {
                     && ($0.isVisible ? $0.answers(to: object) : $0.key?.isRevoked == true)
             }
         }
-        guard let key = try await sameKey(as: object, on: name, among: others) else { return }
+        // Two applications can have keys with one name, which need not be comparable.
+        let possible: [(key: ManagedKey, isProved: Bool)] = try await possibleKeys(
+            for: object, on: name, among: others)
+        guard let key = possible.first(where: { $0.isProved || $0.key.isRevoked })?.key else { return }
         let state: KeyState = key.isRevoked ? key.lifecycle?.state ?? key.keyState : key.keyState
         guard state == .active else {
             throw deny("adopt", of: key.operation, .keyState(object.name.label, state))
@@ -280,16 +283,25 @@ extension ClusterMigration {
         }
         let adopted: KeyAdoption.Result = try await adoptKey(adoption, requestID: requestID)
         result.replicas = adopted.replicas
+        var holders: [EndpointName] = adopted.uncopyableOn
+        if let key = adopted.key { holders = try await originalHolders(of: key, among: adopted.replicas) }
+        let uncompared: String = adopted.uncompared.map(String.init).joined(separator: ", ")
         let details: [String] = [
             adoption.master.map { KeyProof.text(ofCheckValue: $0.checkValue) }, adopted.limit,
-            adopted.usesOriginalOn.isEmpty
+            Self.advice(onOriginalsAt: holders),
+            uncompared.isEmpty
                 ? nil
-                : "the cluster uses the original on \(adopted.usesOriginalOn.listed()), which cannot be copied, so keep it",
+                : "make sure that it is none of these suspended or compromised keys, with which it cannot be compared: \(uncompared)",
         ].compactMap(\.self)
         result.detail = details.isEmpty ? nil : details.joined(separator: "; ")
         result.differences = AttributeComparison(adoption.original, adopted.visible).differences(
             of: nil, isMasterKey: adoption.master != nil, isUnexportable: adopted.isUnexportable,
             in: adoption.partition, for: .adoption)
+    }
+
+    private static func advice(onOriginalsAt holders: [EndpointName]) -> String? {
+        holders.isEmpty
+            ? nil : "the cluster uses the original on \(holders.listed()), which cannot be copied, so keep it"
     }
 
     private func masterKey(of adoption: KeyAdoption, _ requestID: RequestID) async throws(ManagementError)
@@ -405,7 +417,7 @@ extension ClusterMigration {
                 "it is now object \(known.number), under another name or in another partition"
         }
         var remaining: [EndpointName] = known.key?.verifiedEndpoints ?? []
-        if let key = known.key, await hasLostOriginal(key, on: name) {
+        if let key = known.key, try await hasLostOriginal(key, on: name) {
             remaining.removeAll { $0 == name }
             result.replicas = remaining
             if request.dryRun != true {
@@ -419,6 +431,12 @@ extension ClusterMigration {
             result.replicas =
                 request.dryRun == true ? [name] : try await replicate(key, from: native, on: name)
             result.adopted = request.dryRun != true
+        }
+        if let key = known.key, let replicas = result.replicas {
+            let current: ManagedKey = await onLoop { $0.catalog.keys[key.operation] ?? key }
+            result.detail =
+                Self.advice(onOriginalsAt: try await originalHolders(of: current, among: replicas))
+                ?? result.detail
         }
         var object: PartitionObject = known
         let wanted: [ObjectAttribute] = AttributeComparison(native, known.attributes).unequalTypes.map {

@@ -141,10 +141,9 @@ extension ClusterMigration {
         guard key.replicas[name]?.isVerified == true, key.sources.isEmpty else {
             return try await withCatalog { $0.obstacle(toHandingOver: key, to: name) }
         }
-        let replica: ForeignObject = ForeignObject(
-            objectClass: object.name.objectClass, name: ForeignKey(label: key.label, identity: identity.bytes)
-        )
-        guard await refusesCopy(of: replica, on: name) else { return nil }
+        let replica: ForeignObject = key.foreignObject(
+            named: ForeignKey(label: key.label, identity: identity.bytes))
+        guard try await refusesCopy(of: replica, on: name) else { return nil }
         let reason: String = "no HSM can export it, and \(name) does not copy its replica under another name"
         guard await workingEndpoints().contains(where: { $0 != name && key.verifiedEndpoints.contains($0) })
         else {

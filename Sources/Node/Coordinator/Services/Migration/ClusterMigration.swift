@@ -196,7 +196,7 @@ final class ClusterMigration: ServicePart {
             }
             let candidate: PartitionObject = matching.candidates[partner]
             if scope.purpose == .comparison, let key = candidate.key,
-                await hasLostOriginal(key, on: scope.endpoint) || key.hasLostAllReplicas
+                try await hasLostOriginal(key, on: scope.endpoint) || key.hasLostAllReplicas
             {
                 differences.append(
                     ObjectDifference(ObjectDifference.replicas, reason: "adopt the token again to create one")

@@ -1,5 +1,5 @@
-// Takes over one key of any kind: finds out where it can have replicas, asks for consent if those are too few, and has
-// the leader copy it. The original stays as it is.
+// Takes over one key of any kind: asks for consent if it can have too few replicas, and has the leader copy it.
+// The original stays as it is.
 
 import ClusterModel
 import KeyCatalog
@@ -35,8 +35,10 @@ struct KeyAdoption: Sendable {
         /// Why it has no further replicas.
         var limit: String?
         var isUnexportable: Bool = false
-        /// The endpoints on which the original itself is the replica, if the key cannot be exported.
-        var usesOriginalOn: [EndpointName] = []
+        /// The HSMs that will make no copy, so that the original itself is the replica. Set only by a dry run.
+        var uncopyableOn: [EndpointName] = []
+        /// The suspended or compromised keys with which it cannot be compared.
+        var uncompared: [UInt64] = []
     }
 
     /// Throws for a key with a restriction that its replicas would lose, or of a type that they cannot have.
@@ -75,12 +77,6 @@ struct KeyAdoption: Sendable {
     }
 }
 
-private enum VendorCopy {
-    case usable, otherKey
-    /// It is the same key, but could not serve all calls.
-    case restricted
-}
-
 extension ServicePart {
     /// Brings this node's catalog up to date. Older nodes and token hosts would lose attributes.
     func prepareMigration() async throws(ManagementError) {
@@ -91,14 +87,22 @@ extension ServicePart {
         }
     }
 
+    func adoptKey(_ adoption: KeyAdoption, requestID: RequestID) async throws(ManagementError)
+        -> KeyAdoption.Result
+    {
+        try adoption.demandSupport()
+        let uncompared: [UInt64] = try await demandNotDistrusted(adoption)
+        var result: KeyAdoption.Result = try await attempt(adoption, requestID: requestID)
+        result.uncompared = uncompared
+        return result
+    }
+
     /// - Parameters:
     ///   - minimum: Replaces the configured number of replicas.
     ///   - refused: The proofs of the earlier attempts that other HSMs have refused.
-    func adoptKey(_ adoption: KeyAdoption, minimum: Int? = nil, refused: [UInt64?] = [], requestID: RequestID)
-        async throws(ManagementError) -> KeyAdoption.Result
-    {
-        try adoption.demandSupport()
-        try await demandNotDistrusted(adoption)
+    private func attempt(
+        _ adoption: KeyAdoption, minimum: Int? = nil, refused: [UInt64?] = [], requestID: RequestID
+    ) async throws(ManagementError) -> KeyAdoption.Result {
         var described: (key: ApplicationKey, proof: KeyProof)?
         if adoption.master == nil {
             described = try await describe(adoption, challenge: requestID.challenge, refused: refused)
@@ -112,8 +116,11 @@ extension ServicePart {
             minimum ?? (adoption.master == nil ? nil : $0.activeKeyStore?.minimumReplicas)
                 ?? configuration.replicas.minimum
         }
-        let (reach, isUnexportable, limit) = try await placement(
+        let placement: KeyPlacement = try await placement(
             of: adoption, shape, described, needing: required, requestID)
+        let (reach, isUnexportable, limit): ([EndpointName], Bool, String?) = (
+            placement.reach, placement.isUnexportable, placement.limit
+        )
         guard reach.count >= required || adoption.allowsSingleReplica else {
             throw ManagementError(
                 .hsmPolicy,
@@ -130,10 +137,7 @@ extension ServicePart {
         let template: [ObjectAttribute] = adoption.template(
             isExportable: !isUnexportable && adoption.master == nil && adoption.partition.allowsExport)
         var result: KeyAdoption.Result = KeyAdoption.Result(replicas: reach, visible: template, limit: limit)
-        result.isUnexportable = isUnexportable
-        for name in isUnexportable ? reach : [] where await refusesCopy(of: adoption.name, on: name) {
-            result.usesOriginalOn.append(name)
-        }
+        (result.isUnexportable, result.uncopyableOn) = (isUnexportable, placement.uncopyableOn)
         result.visible += [ObjectAttribute(CKA.PRIVATE, true), ObjectAttribute(CKA.SENSITIVE, true)]
         result.visible += adoption.original.attributes.filter {
             ApplicationKey.Kind.publicComponents.contains($0.type)
@@ -180,45 +184,15 @@ extension ServicePart {
             if error.detail.contains(EndpointFailure.proofReason), !refused.contains(key.provingAttribute),
                 key.proofChoices.contains(where: { !tried.contains($0.provingAttribute) })
             {
-                return try await adoptKey(adoption, minimum: minimum, refused: tried, requestID: next)
+                return try await attempt(adoption, minimum: minimum, refused: tried, requestID: next)
             }
             guard adoption.allowsSingleReplica else {
                 throw ManagementError(
                     error.code, detail: error.detail,
                     whatToDo: "\(error.whatToDo) \(Self.singleReplicaRemedy)", requestID: requestID)
             }
-            return try await adoptKey(adoption, minimum: 1, requestID: next)
+            return try await attempt(adoption, minimum: 1, requestID: next)
         }
-    }
-
-    /// A suspended or compromised key must not become active again under another name.
-    private func demandNotDistrusted(_ adoption: KeyAdoption) async throws(ManagementError) {
-        let attributes: [ObjectAttribute] = adoption.original.attributes
-        func mayBeSame(_ key: ManagedKey) -> Bool {
-            // Check values can be compared only if one token has computed both.
-            guard key.adopted?.endpoint == adoption.endpoint,
-                let known = key.application?.template.value(CKA.CHECK_VALUE),
-                let found = attributes.value(CKA.CHECK_VALUE)
-            else { return true }
-            return known == found
-        }
-        let others: [PartitionObject] = try await withCatalog { catalog in
-            catalog.keyIndex.distrusted.sorted().compactMap { catalog.keys[$0] }
-                .filter { $0.variant.keyType == attributes.number(CKA.KEY_TYPE) && mayBeSame($0) }
-                .map { key in
-                    catalog.partitionObjects(of: key).first { $0.key != nil }
-                        ?? PartitionObject(number: key.number, partition: key.partition, key: key)
-                }
-        }
-        guard let key = try await sameKey(as: adoption.name, on: adoption.endpoint, among: others) else {
-            return
-        }
-        let state: KeyState = key.lifecycle?.state ?? key.keyState
-        throw deny(
-            "adopt", of: key.operation,
-            ManagementError(
-                .keyState, detail: "This is the same key as key \(key.number), which is \(state.rawValue).",
-                whatToDo: "Replace it with a new key, or see 'hsmcluster keys history \(key.number)'."))
     }
 
     private static var singleReplicaRemedy: String {
@@ -268,121 +242,5 @@ extension ServicePart {
             throw failure(result, adoption.endpoint)
         }
         return (key, proof)
-    }
-
-    /// Whether an HSM is known to refuse a copy of a key under another name. The trial makes a session object.
-    func refusesCopy(of object: ForeignObject, on name: EndpointName) async -> Bool {
-        guard await onLoop({ !$0.catalog.profile(of: name).has(.noSessionObjects) }) else { return false }
-        let trial: HSMRequest = .describeForeign(
-            object, challenge: Identifier128.fresh().challenge, chosenProof: nil, mayChooseProof: true,
-            options: DescriptionOptions(triesCopy: true))
-        guard case .failure(let failure) = await call(name, .hsm(trial), within: MigrationLimits.call) else {
-            return false
-        }
-        return failure.kind == .keyNotExtractable
-    }
-
-    /// The endpoints that can have a replica, and why the others cannot.
-    private func placement(
-        of adoption: KeyAdoption, _ shape: KeyShape, _ described: (key: ApplicationKey, proof: KeyProof)?,
-        needing required: Int, _ requestID: RequestID
-    ) async throws(ManagementError) -> (reach: [EndpointName], isUnexportable: Bool, limit: String?) {
-        let (origin, isWrappable): (EndpointName, Bool) = (
-            adoption.endpoint, adoption.original.attributes.isWrappable
-        )
-        var (reach, others, limit): ([EndpointName], [EndpointName], String) = (
-            [], [],
-            adoption.original.attributes.flag(CKA.EXTRACTABLE)
-                ? "only a trusted key may wrap it" : "it is not extractable"
-        )
-        let isUnexportable: Bool = try await withCatalog { catalog in
-            let present: [EndpointName] = catalog.presentEndpoints.filter(catalog.takesReplicas)
-            let exports: Bool = isWrappable && catalog.profile(of: origin).allows(.export, shape.variant)
-            reach =
-                exports
-                ? catalog.spread(of: shape, from: origin, among: present)
-                : [origin] + catalog.otherPaths(of: origin)
-            others = present.filter { !reach.contains($0) }
-            if isWrappable {
-                let causes: String? = catalog.policyCauses(for: shape, among: present)
-                limit =
-                    "it cannot be copied from \(origin) to enough HSMs"
-                    + (causes.map { ": \($0.dropLast($0.hasSuffix(".") ? 1 : 0))" } ?? "")
-            }
-            return !exports
-        }
-        guard isUnexportable || adoption.master != nil && reach.count < required else {
-            return (reach.sorted(), false, reach.count < max(2, required) ? limit : nil)
-        }
-        for name in others {
-            do throws(ManagementError) {
-                switch try await vendorCopy(of: adoption, described, on: name, challenge: requestID.challenge)
-                {
-                case .usable?: reach.append(name)
-                case .otherKey?: limit += ", and the object with its name on \(name) is another key"
-                case .restricted?: limit += ", and its copy on \(name) has fewer uses"
-                case nil: break
-                }
-            } catch {
-                limit += ", and \(name) could not be searched for a copy"
-            }
-        }
-        return (reach.sorted(), isUnexportable, reach.count < max(2, required) ? limit : nil)
-    }
-
-    /// What the vendor's tools have copied to an endpoint; nil if that has no object of its name.
-    private func vendorCopy(
-        of adoption: KeyAdoption, _ described: (key: ApplicationKey, proof: KeyProof)?, on name: EndpointName,
-        challenge: [UInt8]
-    ) async throws(ManagementError) -> VendorCopy? {
-        let original: [ObjectAttribute] = adoption.original.attributes
-        // A copy inside that HSM would get the missing uses.
-        func rate(_ object: ForeignObject, hasUses: Bool) async -> VendorCopy {
-            guard !hasUses else { return .usable }
-            return await refusesCopy(of: object, on: name) ? .restricted : .usable
-        }
-        guard await callable([name]) == [name] else { throw ManagementError(.notEnoughEndpoints, detail: "") }
-        if let described {
-            let replica: ObjectSpecification = ObjectSpecification(
-                identity: challenge, label: ObjectLabel.prefix, key: described.key.forReplicas,
-                isExtractable: false)
-            let expected: ExpectedProof = ExpectedProof(
-                replica: .application(replica), challenge: challenge, proof: described.proof,
-                lifetimeMilliseconds: 0)
-            let found: [NativeObject] = try await read(adoption.name, on: name, expecting: [expected])
-            guard found.map(\.matches) == [[true]] else { return found.isEmpty ? nil : .otherKey }
-            let uses: [UInt64] = (described.key.kind?.uses ?? []).filter(original.flag)
-            return await rate(adoption.name, hasUses: uses.allSatisfy(found[0].attributes.flag))
-        }
-        let label: String = DecoratedLabel.plain(adoption.name.name.label)
-        let listed: [KeyObject] = await search(name, for: label)
-        let found: KeyObject? = try await withCatalog { catalog in
-            listed.first { DecoratedLabel.plain($0.label) == label && ClusterKeys.isForeign($0, catalog) }
-        }
-        guard let found else { return nil }
-        let copy: ForeignKey = ForeignKey(label: found.label, identity: found.identity)
-        let result = await call(name, .examine(copy), within: DiscoveryLimits.call)
-        guard case .success(.examined(let report)) = result else { throw failure(result, name) }
-        // An HSM that cannot tell the check value leaves the decision to the key's proof.
-        guard
-            report.keyCheckValue == nil
-                || [report.keyCheckValue, report.substitute].contains(adoption.master?.checkValue)
-        else { return .otherKey }
-        let uses: KeyUsage = KeyUsage(KeyUsage.attributes.filter { original.flag($0.types[0]) }.map(\.use))
-        return await rate(
-            ForeignObject(objectClass: CKO.SECRET_KEY, name: copy),
-            hasUses: report.usage?.isSuperset(of: uses) != false)
-    }
-
-    /// The known objects after a search for a label, which does not wait until a large token has been read.
-    func search(_ name: EndpointName, for label: String) async -> [KeyObject] {
-        guard case .success(.token(let token)) = await call(name, .inspect, within: DiscoveryLimits.call),
-            token.servesHSMRequests == true
-        else { return [] }
-        var query: InventoryQuery = InventoryQuery(revision: nil)
-        query.labels = [label]
-        let result = await call(name, .hsm(.inventory(query)), within: DiscoveryLimits.call)
-        guard case .success(.hsm(.inventory(let update))) = result else { return [] }
-        return update.added
     }
 }

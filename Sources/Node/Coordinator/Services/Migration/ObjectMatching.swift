@@ -128,28 +128,21 @@ extension ServicePart {
         return matching
     }
 
-    /// The first of these objects that is the same key as the token's.
-    func sameKey(as object: ForeignObject, on name: EndpointName, among others: [PartitionObject])
-        async throws(ManagementError) -> ManagedKey?
+    /// The keys among these objects that the token's key is, or that it may be because they cannot be compared.
+    func possibleKeys(for object: ForeignObject, on name: EndpointName, among others: [PartitionObject])
+        async throws(ManagementError) -> [(key: ManagedKey, isProved: Bool)]
     {
         let size: Int = NativeObject.groupLimit.objects
+        var found: [(key: ManagedKey, isProved: Bool)] = []
         for start in stride(from: 0, to: others.count, by: size) {
             let matching: ObjectMatching = try await match(
                 object, on: name, with: Array(others[start...].prefix(size)))
-            if let position = matching.isSame.first?.firstIndex(of: true) {
-                return matching.candidates[position].key
+            for (candidate, isSame) in zip(matching.candidates, matching.isSame.first ?? [])
+            where isSame != false {
+                if let key = candidate.key { found.append((key, isSame == true)) }
             }
         }
-        return nil
-    }
-
-    /// Whether the original on which a replica depends has been renamed or replaced since the last scan.
-    func hasLostOriginal(_ key: ManagedKey, on name: EndpointName) async -> Bool {
-        guard key.isUnexportable, key.replicas[name]?.isVerified == true,
-            let identity = key.generated?.identity,
-            case .failure(let failure) = await call(name, key.proving(identity), within: MigrationLimits.call)
-        else { return false }
-        return failure.kind == .keyNotFound
+        return found.filter(\.isProved) + found.filter { !$0.isProved }
     }
 
     /// Completes the verdicts for objects that may not compute the key's recorded proof.
@@ -175,7 +168,7 @@ extension ServicePart {
             let permitted = ApplicationKey(
                 mechanism: kind.generation, template: native.attributes, publicTemplate: nil)
             for choice in permitted.permittedProofs where verdicts[position] == nil {
-                guard let expected = await proof(of: key, by: choice, for: name) else { continue }
+                guard let expected = try await proof(of: key, by: choice, for: name) else { continue }
                 let again: [NativeObject] = try await read(object, on: name, expecting: [expected])
                 guard again.map(\.attributes) == natives.map(\.attributes) else {
                     throw ManagementError(
@@ -187,9 +180,9 @@ extension ServicePart {
         return verdicts
     }
 
-    /// What a replica computes with the mechanism of `choice`; nil if none does.
-    private func proof(of key: ManagedKey, by choice: ApplicationKey, for target: EndpointName) async
-        -> ExpectedProof?
+    /// What a replica computes with the mechanism of `choice`. Nil if the key has none, or if its HSMs refuse that.
+    private func proof(of key: ManagedKey, by choice: ApplicationKey, for target: EndpointName)
+        async throws(ManagementError) -> ExpectedProof?
     {
         guard let identity = key.generated?.identity else { return nil }
         var bare: ApplicationKey = choice
@@ -201,15 +194,25 @@ extension ServicePart {
         let challenge: [UInt8] = Identifier128.fresh().challenge
         // The catalog drops the replicas of a token that is handed over before they are destroyed.
         let isErasing: Bool = await onLoop { $0.catalog.endpoints[target]?.handOver?.isErasing == true }
-        for name in await callable(key.verifiedEndpoints) + (isErasing ? [target] : []) {
-            guard
-                let proof = try? await call(
-                    name, .verify(replica, challenge: challenge), within: DiscoveryLimits.call
-                ).get().keyProof
-            else { continue }
-            return ExpectedProof(
-                replica: replica, challenge: challenge, proof: proof, lifetimeMilliseconds: 0)
+        let holders: [EndpointName] = await callable(key.verifiedEndpoints) + (isErasing ? [target] : [])
+        var unknown: ManagementError? =
+            holders.isEmpty && !key.verifiedEndpoints.isEmpty
+            ? ManagementError(
+                .notEnoughEndpoints, detail: "No HSM with key \(key.number) is available for the comparison.")
+            : nil
+        for name in holders {
+            let result = await call(
+                name, .verify(replica, challenge: challenge), within: MigrationLimits.call)
+            if let proof = try? result.get().keyProof {
+                return ExpectedProof(
+                    replica: replica, challenge: challenge, proof: proof, lifetimeMilliseconds: 0)
+            }
+            if case .failure(let refusal) = result, refusal.mayBeRefusal || refusal.kind == .keyNotFound {
+                continue
+            }
+            unknown = failure(result, name)
         }
+        if let unknown { throw unknown }
         return nil
     }
 }

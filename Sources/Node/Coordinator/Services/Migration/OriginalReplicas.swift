@@ -1,0 +1,59 @@
+// What the nodes need to know about keys whose HSM makes no copy, so that the application's original is the replica.
+// Each question throws if the HSM gives no clear answer.
+
+import ClusterModel
+import KeyCatalog
+import ManagementModel
+import NodeCore
+
+extension ServicePart {
+    /// Whether an HSM refuses a copy of a key under another name. The trial makes a session object, so an HSM without
+    /// those is taken to copy.
+    func refusesCopy(of object: ForeignObject, on name: EndpointName) async throws(ManagementError) -> Bool {
+        guard await onLoop({ !$0.catalog.profile(of: name).has(.noSessionObjects) }) else { return false }
+        let trial: HSMRequest = .describeForeign(
+            object, challenge: Identifier128.fresh().challenge, chosenProof: nil, mayChooseProof: true,
+            options: DescriptionOptions(triesCopy: true))
+        let result = await call(name, .hsm(trial), within: MigrationLimits.call)
+        guard case .failure(let refusal) = result else { return false }
+        guard refusal.isPolicyRefusal else { throw failure(result, name) }
+        // Any other refusal concerns the proof that follows the copy.
+        return refusal.kind == .keyNotExtractable
+    }
+
+    /// Whether the original on which a replica depends has been renamed or replaced since the last scan.
+    func hasLostOriginal(_ key: ManagedKey, on name: EndpointName) async throws(ManagementError) -> Bool {
+        guard key.isUnexportable, key.replicas[name]?.isVerified == true, let generated = key.generated else {
+            return false
+        }
+        let result = await call(name, key.checking(generated.identity), within: MigrationLimits.call)
+        if case .failure(let refusal) = result {
+            if refusal.kind == .keyNotFound { return true }
+            // The comparison reports a key with which the HSM computes nothing.
+            guard refusal.isPolicyRefusal else { throw failure(result, name) }
+        } else if generated.proof.isReproduced(by: result) == false {
+            throw ManagementError(
+                .notEnoughEndpoints,
+                detail: "The replica of key \(key.number) on \(name) has failed its check.",
+                whatToDo: "Run 'hsmcluster endpoints check \(name)', and repeat the command.")
+        }
+        return false
+    }
+
+    /// Those of the available endpoints on which the key's replica is an original.
+    func originalHolders(of key: ManagedKey, among names: [EndpointName]) async throws(ManagementError)
+        -> [EndpointName]
+    {
+        guard key.adopted?.holders != nil, let identity = key.generated?.identity.bytes else { return [] }
+        let replica: ForeignObject = key.foreignObject(
+            named: ForeignKey(label: key.label, identity: identity))
+        var holders: [EndpointName] = []
+        for name in await callable(names).sorted() {
+            let found: [NativeObject] = try await read(replica, on: name)
+            if found.contains(where: { $0.attributes.value(CKA.ID)?.starts(with: identity) != true }) {
+                holders.append(name)
+            }
+        }
+        return holders
+    }
+}

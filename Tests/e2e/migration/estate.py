@@ -203,14 +203,16 @@ def metrics(cluster):
         return connection.getresponse().read().decode()
 
 
-def kill_during(cluster, arguments, has_begun):
+def kill_during(cluster, arguments, has_begun, token_hosts=False, before_start=lambda: None):
     """Kills the command and every node as soon as a step has begun, and starts the nodes again."""
     command = [cluster.bin / "hsmcluster", "endpoints", *arguments, "--yes"]
     with subprocess.Popen(command, env=os.environ | cluster.environment, stdout=subprocess.PIPE, text=True) as child:
         while child.poll() is None and not has_begun():
             pass
-        send(signal.SIGKILL, [child.pid, *(cluster.processes(node)[0] for node in cluster.nodes)])
+        processes = [one for node in cluster.nodes for one in cluster.processes(node)[: None if token_hosts else 1]]
+        send(signal.SIGKILL, [child.pid, *processes])
         assert child.wait() in (0, -signal.SIGKILL), child.stdout.read()
+    before_start()
     for node in cluster.nodes:
         wait_for("the node to end", lambda node=node: "hsmclusterd" not in programs(cluster, node))
         cluster.script("start", "node", node)

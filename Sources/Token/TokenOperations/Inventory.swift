@@ -61,10 +61,10 @@ struct Inventory {
     /// The last list that was sent, from which the next update is computed.
     var reported: [ObjectHandle: KeyObject] = [:]
     var revision = UInt64.random(in: 0 ... .max)
-    /// The latest complete listings, each with the value of `reads` when it began.
-    var listings: [(id: Identifier128, start: Int)] = []
+    /// The latest ones, oldest first.
+    var listings: [CompleteListing] = []
 
-    /// A copy of `TokenCache.brokenReferences` for the current scan.
+    /// The keys whose originals were missing at the end of the current scan.
     var brokenReferences: Set<[UInt8]> = []
 
     var unread: Int { recent.count + backlog.count }
@@ -157,30 +157,39 @@ extension TokenOperator {
         }
     }
 
-    /// Follows the references whose original is no longer listed, and those that the leader is about to give up.
+    /// Follows the references whose original is no longer listed with its handle, and those that the leader is about
+    /// to give up.
     private func checkReferences(
         _ inventory: inout Inventory, confirming doubted: [[UInt8]], until end: Duration
     ) {
         let references: [Inventory.Entry] = inventory.entries.values.filter { $0.reference != nil }
         guard !references.isEmpty else { return }
-        let listed: Set<ForeignKey> = Set(
-            inventory.entries.values.compactMap(\.name).filter(\.hasSecret).map(\.name))
-        let broken: Set<[UInt8]> = cache.brokenReferences.withLock { $0 }
+        var listed: [ForeignKey: [UInt]] = [:]
+        for (handle, entry) in inventory.entries {
+            if let name = entry.name, name.hasSecret { listed[name.name, default: []].append(handle.number) }
+        }
         for entry in references where Inventory.now < end {
             guard let identity = entry.object?.identity, let target = entry.reference else { continue }
             let name: ForeignKey = ForeignKey(
                 label: DecoratedLabel.withoutSuffix(target.original.label), identity: target.original.identity
             )
-            guard
-                broken.contains(identity)
-                    ? doubted.contains(identity) : inventory.unread == 0 && !listed.contains(name)
-            else { continue }
+            let isDoubtful: Bool = cache.originals.withLock { originals in
+                switch (originals[identity], listed[name] ?? []) {
+                case (.missing?, _): return doubted.contains(identity)
+                case (.at(let handle)?, let handles):
+                    return inventory.unread == 0 && !handles.contains(handle)
+                case (nil, let handles):
+                    // Proving every original at each start would keep a large and distant HSM busy for minutes.
+                    originals[identity] = handles.first.map { .at($0) }
+                    return inventory.unread == 0 && handles.isEmpty
+                }
+            }
             // An error leaves the reference as it was, and does not keep the other keys from being reported.
-            if let original = try? referencedOriginal(of: identity, target.objectClass) {
+            if isDoubtful, let original = try? referencedOriginal(of: identity, target.objectClass) {
                 try? read(ObjectHandle(number: original.number), &inventory)
             }
         }
-        inventory.brokenReferences = cache.brokenReferences.withLock { $0 }
+        inventory.brokenReferences = cache.originals.withLock { Set($0.filter { $0.value == .missing }.keys) }
     }
 
     /// The secret keys whose label starts with `labelPrefix`, and the secret and private keys of applications.
@@ -194,9 +203,16 @@ extension TokenOperator {
             let start = Inventory.now
             try list(&inventory)
             let known = inventory.entries.sorted { $0.value.sequence < $1.value.sequence }.map(\.key)
-            try read(
+            var invalid: [ObjectHandle] = try read(
                 Array(inventory.recent.union(inventory.backlog)), &inventory,
                 until: Inventory.now + Inventory.slice)
+            if inventory.unread == 0 {
+                invalid += try read(known, &inventory, until: start + Inventory.slice / 2)
+            }
+            if !invalid.isEmpty {
+                try list(&inventory)
+                try read(Array(inventory.recent), &inventory, until: Inventory.now + Inventory.slice / 2)
+            }
             guard inventory.unread == 0 else {
                 throw EndpointFailure(
                     .busy,
@@ -204,34 +220,11 @@ extension TokenOperator {
                         "\(inventory.unread) objects on the token have not been read yet; repeat the command to continue"
                 )
             }
-            try read(known, &inventory, until: start + Inventory.slice / 2)
             return inventory.entries.sorted { $0.key.number < $1.key.number }.map(\.value)
         }
     }
 
-    /// Every token object as it has been since `listing` was first requested. Applications that are connected directly
-    /// can rename objects without the inventory noticing soon.
-    func listAll(_ listing: Identifier128) throws -> NativeListing {
-        try cache.inventory.withLock { inventory in
-            try list(&inventory)
-            let start: Int = inventory.listings.first { $0.id == listing }?.start ?? inventory.reads
-            inventory.listings = inventory.listings.filter { $0.id != listing }.suffix(7) + [(listing, start)]
-            func unread() -> [ObjectHandle] {
-                Array(inventory.recent.union(inventory.backlog))
-                    + inventory.entries.filter { $0.value.sequence <= start }.keys
-            }
-            try read(unread(), &inventory, until: Inventory.now + Inventory.slice)
-            var result: NativeListing = NativeListing()
-            result.unread = unread().count
-            guard result.unread == 0 else { return result }
-            let names: [ForeignObject] = inventory.entries.values.compactMap(\.name)
-            result.unnamed = inventory.entries.count - names.count
-            result.objects = names.filter { !ObjectLimits.deviceClasses.contains($0.objectClass) }
-            return result
-        }
-    }
-
-    private func list(_ inventory: inout Inventory) throws {
+    func list(_ inventory: inout Inventory) throws {
         let end: Duration = Inventory.now + Inventory.slice / 2
         let handles = Set(
             try session.findObjects(
@@ -296,11 +289,18 @@ extension TokenOperator {
         for handle in Set(found + former.prefix(ObjectLimits.duplicates)) { try read(handle, &inventory) }
     }
 
-    private func read(_ handles: [ObjectHandle], _ inventory: inout Inventory, until end: Duration) throws {
+    /// Returns the handles that were invalid. Their objects are gone, or have other handles by now.
+    @discardableResult
+    func read(_ handles: [ObjectHandle], _ inventory: inout Inventory, until end: Duration? = nil) throws
+        -> [ObjectHandle]
+    {
+        var invalid: [ObjectHandle] = []
         for handle in handles {
-            guard Inventory.now < end else { return }
+            if let end, Inventory.now >= end { break }
             try read(handle, &inventory)
+            if inventory.entries[handle] == nil { invalid.append(handle) }
         }
+        return invalid
     }
 
     private func read(_ handle: ObjectHandle, _ inventory: inout Inventory) throws {
@@ -363,8 +363,6 @@ extension TokenOperator {
 extension ObjectLimits {
     /// Handles per C_FindObjects call when the whole token is listed.
     fileprivate static let listed = 32_768
-    /// CKO_HW_FEATURE, CKO_MECHANISM and CKO_PROFILE describe the HSM itself.
-    fileprivate static let deviceClasses: Set<UInt64> = [5, 7, 9]
     fileprivate static let inventoried: [(type: AttributeType, length: Int)] = [
         (AttributeKey<ObjectClass>.objectClass.type, MemoryLayout<UInt>.size),
         (AttributeKey<String>.label.type, EndpointLimits.attributeBytes),

@@ -29,10 +29,10 @@ extension TokenOperator {
                 found = try bound(object, to: target, identity)
             }
         }
-        let isBroken: Bool = found == nil
-        cache.brokenReferences.withLock { broken in
-            if broken.count >= ObjectLimits.scanned { broken = [] }
-            if isBroken { broken.insert(identity) } else { broken.remove(identity) }
+        let original: TokenCache.Original = found.map { .at($0.number) } ?? .missing
+        cache.originals.withLock { originals in
+            if originals.count >= ObjectLimits.scanned { originals = [:] }
+            originals[identity] = original
         }
         return found
     }

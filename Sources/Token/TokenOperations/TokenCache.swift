@@ -11,6 +11,11 @@ package final class TokenCache: Sendable {
         var count = 0
     }
 
+    enum Original: Equatable {
+        case at(_ handle: UInt)
+        case missing
+    }
+
     struct WrapTrial {
         /// Nil if the token cannot wrap in this way.
         var mechanism: Mechanism?
@@ -43,9 +48,9 @@ package final class TokenCache: Sendable {
     let inventory = Mutex(Inventory())
     /// The alternative CKA_IDs that may be in use, by identity. One is dropped when a search does not find it.
     let alternativeIdentifiers = Mutex<[[UInt8]: Set<[UInt8]>]>([:])
-    /// The keys whose `OriginalReference` led to no original when it was last followed. Each search for the original
-    /// renews its entry.
-    let brokenReferences: Mutex<Set<[UInt8]>> = Mutex([])
+    /// Where the `OriginalReference` of each key led when it was last followed. Each search for the original renews
+    /// its entry. It only tells a scan when to follow the reference again.
+    let originals: Mutex<[[UInt8]: Original]> = Mutex([:])
     /// The token had no room for an object. Cleared when a trial has stored one.
     let wasFull = Atomic(false)
     private let expiry = Mutex(Expiry())

@@ -81,6 +81,18 @@ package final class EllipticCurve {
             EC_POINT_mul(group, key, ofGenerator, point, ofPoint, context) == 1,
             EC_POINT_is_at_infinity(group, key) == 0
         else { return nil }
+        return uncompressed(key)
+    }
+
+    /// The curve's base point, uncompressed.
+    package func generator() throws(EndpointFailure) -> [UInt8] {
+        guard let point = EC_GROUP_get0_generator(group).flatMap(uncompressed) else {
+            throw Self.failure("reading the generator of an elliptic curve")
+        }
+        return point
+    }
+
+    private func uncompressed(_ key: OpaquePointer) -> [UInt8]? {
         let form = POINT_CONVERSION_UNCOMPRESSED
         var bytes = [UInt8](repeating: 0, count: EC_POINT_point2oct(group, key, form, nil, 0, context))
         let length = EC_POINT_point2oct(group, key, form, &bytes, bytes.count, context)

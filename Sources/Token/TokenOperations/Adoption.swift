@@ -72,14 +72,46 @@ extension TokenOperator {
                 return .foreignKey(key, proof, isExtractable: isExtractable)
             }
         }
-        if pair.publicValue != nil, let half = try? foreignObject(foreign.name, .publicKey) {
-            key.publicAttributes = try values(of: half, pair.publicAttributes)
-        } else {
-            key.publicAttributes = try publicHalf(of: object, kind)
-        }
+        // A key keeps the proof with which it was adopted, even if its public half can be had by now.
+        let half: [ObjectAttribute]? =
+            choices(key).first?.proofMechanism == .agreement
+            ? nil : try publicHalf(ofOriginal: object, named: foreign.name, key, attributes)
+        key.publicAttributes = half ?? attributes.filter { pair.sharedAttributes.contains($0.type) }
+        if half == nil { key.proofMechanism = .agreement }
         return .foreignKey(
             key, try pairProof(object, kind, key, key.publicAttributes, challenge),
             isExtractable: isExtractable)
+    }
+
+    /// Nil for an EC key that only derives, if neither an object nor a copy that signs reveals its point.
+    private func publicHalf(
+        ofOriginal object: ObjectHandle, named name: ForeignKey, _ key: ApplicationKey,
+        _ attributes: [ObjectAttribute]
+    ) throws -> [ObjectAttribute]? {
+        guard let kind = key.kind, let pair = kind.pair else { return [] }
+        let halves: [ObjectHandle] =
+            pair.publicValue == nil
+            ? [] : try nativeObjects(ForeignObject(objectClass: CKO.PUBLIC_KEY, name: name))
+        if halves.count == 1 { return try values(of: halves[0], pair.publicAttributes) }
+        guard kind == .ec, attributes.flag(CKA.DERIVE), !attributes.flag(CKA.SIGN) else {
+            return try publicHalf(of: object, kind)
+        }
+        return try unlessRejected { try publicHalf(of: object, kind) }
+            ?? withSigningCopy(of: object, attributes, as: key) { copy, _ in try publicHalf(of: copy, kind) }
+    }
+
+    /// Runs `body` with a session copy of a private key that may sign. Nil if the HSM refuses that.
+    func withSigningCopy<Value>(
+        of original: ObjectHandle, _ attributes: [ObjectAttribute], as key: ApplicationKey,
+        _ body: (ObjectHandle, ApplicationKey) throws -> Value
+    ) throws -> Value? {
+        var signing: ApplicationKey = key
+        signing.template.set(ObjectAttribute(CKA.SIGN, true))
+        return try unlessRejected {
+            try withTemporary(twin(of: original, as: signing, isExtractable: attributes.isWrappable)) {
+                try body($0, signing)
+            }
+        }
     }
 
     /// Runs `body` with the original. Takes a session copy instead if the replicas have a use that the original lacks,

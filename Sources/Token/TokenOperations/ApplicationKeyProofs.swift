@@ -19,6 +19,11 @@ extension Mechanism {
     }
 }
 
+extension MechanismUse {
+    /// The proof of an EC key whose public half is unknown: the check value of its agreement with the curve's generator.
+    static var agreement: MechanismUse { MechanismUse(CKM.ECDH1_DERIVE, CKF.DERIVE) }
+}
+
 extension TokenOperator {
     /// The proof, and the public half of a pair.
     func proveObject(
@@ -149,6 +154,10 @@ extension TokenOperator {
     ) throws -> KeyProof {
         let bytes: [UInt8]
         switch kind.descriptor.proof {
+        case _ where asked.proofMechanism == .agreement:
+            let parameters: [UInt8] = attributes.value(CKA.EC_PARAMS) ?? []
+            let generator: [UInt8] = try EllipticCurve(parameters: parameters).generator()
+            bytes = try parameters + agreement(key, with: DER.octetString(generator))
         case .deterministicSignature(let mechanism, let emptyParameter):
             bytes = try signature(of: challenge, with: key, MechanismType(UInt(mechanism)), emptyParameter)
         case .verifiedSignature(let alternative):

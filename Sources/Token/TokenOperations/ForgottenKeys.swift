@@ -6,12 +6,17 @@ import ClusterModel
 import PKCS11
 
 extension TokenOperator {
+    private static var unknownLength: EndpointFailure {
+        EndpointFailure(.keyMismatch, detail: "the token does not report the key length")
+    }
+
     /// The key as if an application brought it along, and its value wrapped for each destination.
     func packageForgotten(
         _ forgotten: ForeignKey, challenge: [UInt8], for destinations: [TransportPublicKey]
     ) throws -> PackagedObject {
         let object = try forgottenObject(forgotten)
         let (key, kind) = try describe(object, forgotten.label, destinations)
+        guard key.lacksLength != true else { throw Self.unknownLength }
         // The node may be of a version that knows only the usual proof.
         return try firstProved(among: [key] + key.proofChoices.filter { $0 != key }) { key in
             var packaged: PackagedObject = try package(
@@ -76,7 +81,7 @@ extension TokenOperator {
             wrapped, template: DerivedTemplate.unreadable(type), secretBytes: nil)
         guard let length = try withTemporary(copy, { try session.attribute(.valueLength, of: $0) }),
             length > 0
-        else { throw EndpointFailure(.keyMismatch, detail: "the token does not report the key length") }
+        else { throw Self.unknownLength }
         return length
     }
 

@@ -131,13 +131,12 @@ extension TokenOperator {
         // Its use would need a second login.
         guard !attributes.flag(CKA.ALWAYS_AUTHENTICATE) else { return nil }
         let keyType: UInt64? = attributes.number(CKA.KEY_TYPE)
-        let proof: KeyProof?
         switch expected.replica {
         case .master(_, let algorithm):
             guard let algorithm, keyType == algorithm.kind.keyType else { return false }
-            proof = try unlessRejected {
-                try self.proof(of: object, algorithm, challenge: expected.challenge)
-            }
+            return try unlessRejected {
+                try proof(of: object, algorithm, challenge: expected.challenge)
+            }?.matches(expected.proof)
         case .application(let specification):
             let kind: ApplicationKey.Kind = try specification.kind()
             guard keyType == kind.keyType else { return false }
@@ -151,18 +150,17 @@ extension TokenOperator {
             }
             // The proof of a pair does not depend on the use that has shown the match.
             key.template = attributes
-            var isWrong: Bool = false
-            proof = try unlessRejected { () -> KeyProof? in
+            func isSame(_ object: ObjectHandle, _ key: ApplicationKey) throws -> Bool {
                 do {
-                    return try pairProof(object, kind, key, key.publicAttributes, expected.challenge)
+                    return try proof(of: object, key, expected.challenge).matches(expected.proof)
                 } catch let failure as EndpointFailure where failure == .wrongPrivateKey {
-                    isWrong = true
-                    return nil
+                    return false
                 }
-            }.flatMap(\.self)
-            if isWrong { return false }
+            }
+            // A signing key that was handed over after its deactivation has no use left.
+            return try unlessRejected { try isSame(object, key) }
+                ?? withSigningCopy(of: object, attributes, as: key, isSame)
         }
-        return proof?.matches(expected.proof)
     }
 
     func values(of object: ObjectHandle, _ numbers: [UInt64]) throws -> [ObjectAttribute] {

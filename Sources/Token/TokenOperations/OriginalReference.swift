@@ -10,12 +10,12 @@ struct OriginalReference: Equatable {
     /// The label that a replica would have.
     var replicaLabel: String
     var original: ForeignKey
-    /// How a secret key computes `probe`; nil for a private key.
+    /// How the key computes `probe`; nil for a private key whose public half is known.
     var use: MechanismUse?
     /// Tells the key from another one that has since been given its name.
     var probe: String
 
-    var objectClass: ObjectClass { use == nil ? .privateKey : .secretKey }
+    var objectClass: ObjectClass { use == nil || use == .agreement ? .privateKey : .secretKey }
     var name: ForeignObject { ForeignObject(objectClass: UInt64(objectClass.rawValue), name: original) }
 
     private static let suffix: [UInt8] = Array("HSMCR".utf8)

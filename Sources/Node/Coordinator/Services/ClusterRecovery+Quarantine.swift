@@ -117,10 +117,19 @@ extension ClusterRecovery {
 
     /// What `--check` says about a key that belongs to this cluster. A master key needs a key store on the HSMs.
     private func prospect(of key: QuarantinedKey, _ node: Node) async -> String {
-        guard node.catalog.activeKeyStore?.isSoftware != false,
-            node.catalog.keys[key.identity.operation] == nil,
-            (try? await newRecord(of: key, node, at: 0))?.master != nil
-        else { return "quarantined; it can be recovered" }
+        let recoverable: String = "quarantined; it can be recovered"
+        guard node.catalog.keys[key.identity.operation] == nil else { return recoverable }
+        let needsStore: Bool = node.catalog.activeKeyStore?.isSoftware != false
+        // Describing every application key would exceed the request's deadline.
+        guard needsStore || KeyLabel.read(key.label) != .other else { return recoverable }
+        do {
+            guard try await newRecord(of: key, node, at: 0).master != nil, needsStore else {
+                return recoverable
+            }
+        } catch {
+            return
+                "quarantined; it cannot be recovered now: \((error as? EndpointFailure)?.detail ?? "\(error)")"
+        }
         return
             "quarantined; it needs an active key store on the HSMs first, see 'hsmcluster key-stores add --help'"
     }

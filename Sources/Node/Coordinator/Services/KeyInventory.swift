@@ -122,7 +122,7 @@ struct KeyInventory {
         switch key.kind {
         case .tripleDES: KeyAlgorithm.desEDE3.rawValue
         case .twoKeyTripleDES: KeyAlgorithm.desEDE2.rawValue
-        default: "\(key.kind == .aes ? "aes" : "generic")\((key.secretBytes ?? 0) * 8)"
+        default: "\(key.kind == .aes ? "aes" : "generic")" + (key.secretBytes.map { "\($0 * 8)" } ?? "")
         }
     }
 

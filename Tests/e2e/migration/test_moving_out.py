@@ -1,6 +1,7 @@
 """The hand-over of a partition: what it refuses, what it leaves out, and the way to it after the loss of all nodes."""
 
 import os
+import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -291,3 +292,40 @@ def test_distant_strict_hsms(new_cluster, preset):
         for label in new:
             assert token.encrypt(token.key(label, ID=label.encode())) == software_encrypt(value, cms.BLOCK)
         assert [len(token.find(label)) for label in ("CMS MK 4150", "ca", *new)] == [1, 2, 1, 1]
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, endpoints=TWO)
+def test_restored_partition_leaves_on_an_empty_token_once_all_keys_are_placed(cluster):
+    cluster.add_partition("cms")
+    cluster.json("backups", "save", "cluster.backup")
+    with cluster.application() as session:
+        secret(session, "newer", os.urandom(32), EXTRACTABLE=False)
+    restore(cluster, "cluster.backup")
+    wait_for("the take-over", lambda: cluster.try_json("endpoints", "take-over", "--all", "--yes"))
+    command = "hand-over", "spare", *empty_token(cluster, "spare")
+    (problem,) = report(cluster, *command, ok=False)["problems"]
+    assert "quarantine" in problem
+    wait_for("the recovery", lambda: cluster.try_json("master-keys", "recover", "--yes"))
+    (problem,) = report(cluster, *command, ok=False)["problems"]
+    cluster.json(
+        "keys", "move", re.search(r"no partition: .*?(HSMCluster key \d+)", problem)[1], "--to", "cms", "--yes"
+    )
+    expected = served(cluster)
+    report(cluster, *command)
+    assert on_token(cluster, "spare") == expected
+
+
+@pytest.mark.short
+@pytest.mark.cluster(nodes=1, vendors={"hsm-a": "", "hsm-b": "always-private"})
+def test_token_without_public_objects_gets_private_ones_with_consent(cluster):
+    with cluster.application() as session:
+        data(session, "settings", b"value", private=False)
+        pair(session, "retired", EXTRACTABLE=False)
+    cluster.json("keys", "deactivate", "retired", "--yes")
+    errors = differences(report(cluster, "hand-over", "hsm-b", ok=False))
+    assert errors.keys() == {"settings", "retired"} and all("CKA_PRIVATE" in text for text in errors.values())
+    report(cluster, "hand-over", "hsm-b", "--ignore", "CKA_PRIVATE")
+    found = on_token(cluster, "hsm-b", signs=False)
+    assert found["DATA", b"settings"] == [{"PRIVATE": b"\1", "APPLICATION": b"cms", "VALUE": b"value"}]
+    assert found["PRIVATE_KEY", b"retired"][0]["SIGN"] == b"\0"

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from e2e.migration.estate import CBC, KEY, attempt, direct, encrypt_cbc, only, report, secret
+from e2e.migration.estate import CBC, KEY, attempt, differences, direct, encrypt_cbc, only, report, secret
 from e2e.support.cryptoki import Buffer, Mechanism, Words
 from e2e.support.session import BLOCK, P256, outcome, software_encrypt
 
@@ -55,16 +55,16 @@ USES = {
 }
 
 
-def store(token, label):
+def store(token, label, has_public_half=True, attributes=LOCKED):
     """Creates a new key for the use with this name, and returns the right result."""
     value = os.urandom(32)
     if label == "ecdh":
         key = ec.generate_private_key(ec.SECP256R1())
         common = {"KEY_TYPE": "CKK_EC", "EC_PARAMS": P256, "ID": b"ecdh"}
-        if not token.find(label):
+        if has_public_half and not token.find(label):
             token.create(label, CLASS="CKO_PUBLIC_KEY", EC_POINT=b"\4\x41" + point_of(key), **common)
         private = {"VALUE": key.private_numbers().private_value.to_bytes(32), "SIGN": False, "DERIVE": True}
-        token.create(label, CLASS="CKO_PRIVATE_KEY", **common | private | KEY | LOCKED)
+        token.create(label, CLASS="CKO_PRIVATE_KEY", **common | private | KEY | attributes)
         return PEER.exchange(ec.ECDH(), key.public_key())
     if label == "hmac":
         secret(token, label, value, KEY_TYPE="CKK_GENERIC_SECRET", **only("SIGN", "VERIFY"), **LOCKED)
@@ -107,3 +107,35 @@ def test_key_without_a_check_value_is_proved_after_each_call(cluster):
         assert results == dict.fromkeys(USES, [None] * 3)
         assert outcome(session.verify, "SHA256_HMAC", keys["hmac"], right["hmac"]) not in ("OK", "SIGNATURE_INVALID")
     assert "fault" not in cluster.endpoint("hsm-a")
+
+
+@pytest.mark.parametrize("attributes", [LOCKED, {"EXTRACTABLE": True}], ids=["locked", "extractable"])
+def test_key_that_only_derives_needs_no_public_half(cluster, attributes):
+    with direct(cluster, "hsm-a") as token:
+        right = store(token, "ecdh", has_public_half=False, attributes=attributes)
+    (adopted,) = report(cluster, "adopt", "hsm-a", "--allow-single-replica")["objects"]
+    assert len(adopted["object"]["replicas"]) == 1 + attributes["EXTRACTABLE"]
+    report(cluster, "compare", "hsm-a", "--ignore", "CKA_EXTRACTABLE")
+    with cluster.application() as session:
+        key = find(session, "ecdh")
+        assert agree(session, key) == right
+        with direct(cluster, "hsm-a") as token:
+            token("C_DestroyObject", find(token, "ecdh"))
+            store(token, "ecdh", has_public_half=False, attributes=attributes)
+        assert attempt(agree, session, key) == (right if attributes["EXTRACTABLE"] else None)
+    found = differences(report(cluster, "compare", "hsm-a", "--ignore", "CKA_EXTRACTABLE", ok=False))
+    assert found == {"ecdh": ["value"]}
+
+
+@pytest.mark.cluster(nodes=1, vendors=None, endpoints=["hsm-a", "hsm-b"])
+def test_drain_knows_of_an_original_that_has_just_been_replaced(cluster):
+    value = os.urandom(32)
+    for name in cluster.tokens:
+        with direct(cluster, name) as token:
+            secret(token, "cloned", value, **LOCKED)
+    report(cluster, "adopt", "hsm-a")
+    with direct(cluster, "hsm-a") as token:
+        token("C_DestroyObject", token.key("cloned"))
+        secret(token, "cloned", os.urandom(32), **LOCKED)
+    assert "last working replica of" in (refusal := cluster.cli("endpoints", "drain", "hsm-b", ok=False).text)
+    assert "cloned" in refusal

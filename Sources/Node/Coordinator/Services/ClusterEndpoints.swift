@@ -68,6 +68,7 @@ final class ClusterEndpoints: ServicePart {
         async throws(ManagementError) -> EndpointStatus
     {
         if !isConfirmed {
+            await noticeLostOriginals(besides: name)
             try await readBarrier()
             if let outage = await report().outage(byDraining: name) {
                 throw ManagementError(.confirmationNeeded, detail: outage)

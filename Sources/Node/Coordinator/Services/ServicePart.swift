@@ -24,6 +24,7 @@ struct NodeHandle: Sendable {
     let clientCertificates: CertificateUseStore
     /// When this node's certificate ends, and what vouches for it.
     let validity: @Sendable () -> CertificateValidity
+    let knownAnswers: RecentKnownAnswers = RecentKnownAnswers()
 }
 
 /// Implements the operations on one topic.

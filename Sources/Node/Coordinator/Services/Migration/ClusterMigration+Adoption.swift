@@ -203,6 +203,7 @@ extension ClusterMigration {
             }
         }
         guard let other = conflict(object, matching, partners, in: partition.slot) else { return }
+        if let key = other.key { await noticeReplacement(of: key, on: name) }
         if let key = other.key, other.isMasterKey {
             let report: ForeignKeyReport = try await examine(object, on: name)
             throw labelConflict(with: key, on: name, checkValue: report.identifyingValue ?? "(none)", nil)
@@ -420,11 +421,7 @@ extension ClusterMigration {
         if let key = known.key, try await hasLostOriginal(key, on: name) {
             remaining.removeAll { $0 == name }
             result.replicas = remaining
-            if request.dryRun != true {
-                let loss: CatalogCommand = .dropReplica(
-                    key.operation, endpoint: name, problem: "its original is gone")
-                _ = try await ask(.change(loss), requestID: nil)
-            }
+            if request.dryRun != true { try await dropLostReplica(of: key, on: name) }
         }
         if let key = known.key, key.state == .usable, key.sealed == nil, remaining.isEmpty {
             result.action = .create

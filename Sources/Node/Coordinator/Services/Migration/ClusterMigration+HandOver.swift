@@ -1,5 +1,5 @@
-// Makes a token usable without the cluster: drains it, writes the objects of one partition under their own names,
-// destroys the cluster's objects on it, and removes the endpoint. Keys reach it wrapped, as replicas do.
+// Makes a token usable without the cluster: drains it, and writes the objects of one partition under their own names.
+// Keys reach it wrapped, as replicas do.
 
 import ClusterModel
 import KeyCatalog
@@ -8,8 +8,6 @@ import NodeCore
 import OperationWire
 
 extension ClusterMigration {
-    private static let erasuresAtOnce: Int = 4
-
     func surveyForHandOver(_ scope: MigrationScope, _ id: RequestID?) async throws(ManagementError)
         -> TokenSurvey
     {
@@ -91,6 +89,8 @@ extension ClusterMigration {
             let scope: MigrationScope = MigrationScope(
                 name, partition: partition.name, .handOver, ignored: handOver.ignored)
             try Self.demandNone(try await surveyForHandOver(scope, nil).problems)
+            try await testOthers(
+                than: name, needsOne: handOver.ignored.contains(ObjectDifference.otherPartitions))
         }
         _ = try await ask(
             .change(.hsm(.migration(.beginHandOver(name, handOver, definition, requestID)))),
@@ -98,13 +98,32 @@ extension ClusterMigration {
         return await endpoints.status(of: name)
     }
 
-    private static func demandNone(_ problems: [String]) throws(ManagementError) {
+    /// A faulty HSM would go unnoticed once the one that contradicts it is drained. HSMs that merely fail must not
+    /// block the way out.
+    /// - Parameter needsOne: Other applications will depend on these HSMs, so one of them has to pass.
+    private func testOthers(than name: EndpointName, needsOne: Bool) async throws(ManagementError) {
+        let tests: [Task<RecentKnownAnswers.Verdict?, Never>] = await workingEndpoints().filter { $0 != name }
+            .map {
+                other in Task { await knownAnswers(of: other) }
+            }
+        var errors: [ManagementError] = []
+        for test in tests {
+            switch await test.value {
+            case .wrong(let error)?: throw error
+            case .unknown(let error)?: errors.append(error)
+            case .passed?, nil: break
+            }
+        }
+        if needsOne, errors.count == tests.count, let error = errors.first { throw error }
+    }
+
+    static func demandNone(_ problems: [String]) throws(ManagementError) {
         guard problems.isEmpty else {
             throw ManagementError(.handOverRefused, detail: problems.joined(separator: " "))
         }
     }
 
-    private func handOver(to name: EndpointName) async throws(ManagementError) -> (
+    func handOver(to name: EndpointName) async throws(ManagementError) -> (
         HandOver, MigrationScope, Partition
     ) {
         try await prepareMigration()
@@ -172,7 +191,7 @@ extension ClusterMigration {
         return result
     }
 
-    private func write(_ object: PartitionObject, to name: EndpointName, existing: Int)
+    func write(_ object: PartitionObject, to name: EndpointName, existing: Int)
         async throws(ManagementError)
     {
         let native: NativeObject = object.native
@@ -231,201 +250,46 @@ extension ClusterMigration {
             _ = try await self.native(.create(native, from: source, existing: existing), on: name)
         } catch {
             guard error.code == .hsmPolicy else { throw error }
+            let ignored: [String] = await onLoop { $0.catalog.endpoints[name]?.handOver?.ignored ?? [] }
+            let rare: [(type: UInt64, name: String)] = native.rareAttributes
+            let dispensable: [UInt64] = rare.filter { ignored.contains($0.name) }.map(\.type)
+            guard dispensable.isEmpty else {
+                return try await create(
+                    native.without(dispensable), from: source, on: name, existing: existing)
+            }
             guard source == nil || source?.wrapped != nil else {
                 throw ManagementError(
                     .hsmPolicy,
                     detail: "The key's replica cannot be copied under another name. \(error.detail)",
                     whatToDo: Self.renamingRemedy)
             }
-            let rare: [UInt64] =
-                [CKA.ALLOWED_MECHANISMS, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE]
-                + (source == nil ? [CKA.PRIVATE] : [])
-            let used: [String] = native.attributes.filter { rare.contains($0.type) && !$0.isDefault }
-                .compactMap {
-                    CKA.name(of: $0.type)
-                }
+            let names: [String] = rare.map(\.name)
             throw ManagementError(
                 .hsmPolicy,
                 detail: error.detail + " The token may not support such objects"
-                    + (used.isEmpty ? "." : ", or their \(used.joined(separator: ", "))."),
-                whatToDo: "Hand over to another token, or leave the object out with --ignore partition-only.")
+                    + (names.isEmpty ? "." : ", or their \(names.joined(separator: ", "))."),
+                whatToDo: "Hand over to another token, "
+                    + (names.isEmpty ? "" : "do without that attribute by naming it with --ignore, ")
+                    + "or leave the object out with --ignore partition-only.")
         }
     }
+}
 
-    // MARK: Finishing
-
-    func finishHandOver(_ name: EndpointName, _ request: FinishHandOver, _ requestID: RequestID)
-        async throws(ManagementError)
-        -> HandOverProgress
-    {
-        func isFinished() async throws(ManagementError) -> Bool {
-            try await readBarrier()
-            return await onLoop { $0.catalog.endpoints[name]?.reason == HandOver.finishedReason }
-        }
-        do throws(ManagementError) {
-            if try await !isFinished() { return try await advanceErasure(name, request, requestID) }
-        } catch {
-            // The request of an interrupted command may have removed the endpoint meanwhile.
-            guard (try? await isFinished()) == true else { throw error }
-        }
-        var progress: HandOverProgress = HandOverProgress()
-        progress.finished = true
-        return progress
+extension NativeObject {
+    /// The attributes that have values which some tokens reject, and without which the object is no less secret.
+    fileprivate var rareAttributes: [(type: UInt64, name: String)] {
+        let restrictions: [UInt64] = [CKA.ALLOWED_MECHANISMS, CKA.MODIFIABLE, CKA.COPYABLE, CKA.DESTROYABLE]
+        return attributes.filter {
+            $0.type == CKA.PRIVATE
+                ? !attributes.flag(CKA.PRIVATE) : restrictions.contains($0.type) && !$0.isDefault
+        }.map { ($0.type, CKA.name(of: $0.type) ?? "") }
     }
 
-    private func advanceErasure(_ name: EndpointName, _ request: FinishHandOver, _ requestID: RequestID)
-        async throws(ManagementError) -> HandOverProgress
-    {
-        var progress: HandOverProgress = HandOverProgress()
-        let (handOver, scope, partition): (HandOver, MigrationScope, Partition) = try await handOver(to: name)
-        let listing: NativeListing = try await listing(of: name, request.listing)
-        (progress.remaining, progress.next) = (listing.unread, request.after)
-        guard listing.unread == 0 else { return progress }
-        var (replicas, hasHelpers): ([(identity: String, key: ManagedKey, erasure: Erasure)], Bool) = (
-            [], false
-        )
-        let working: [EndpointName] = await workingEndpoints()
-        try await withCatalog { catalog throws(ManagementError) in
-            let plan: HandOverPlan = HandOverPlan(name, partition, listing.objects, catalog, working: working)
-            replicas =
-                plan.replicas.filter { !plan.keeps($0.value) }.map {
-                    (
-                        Hex.encode($0.key), $0.value,
-                        plan.isLastReplica(of: $0.value) ? .destroyIfWritten : .destroy
-                    )
-                } + plan.ownReplicas.map { (Hex.encode($0.key), $0.value, .restrict) }
-            hasHelpers = plan.hasHelpers
-            guard !handOver.isErasing else { return try Self.demandNone(plan.lossesOfOthers) }
-            let missing: [ForeignObject] =
-                handOver.ignored.contains(ObjectDifference.partitionOnly) ? [] : plan.missing
-            try Self.demandNone(
-                TokenSurvey(.writing, listing).problems
-                    + plan.problems(ignoring: handOver.ignored, names, isWritten: true)
-                    + (missing.isEmpty
-                        ? []
-                        : [
-                            "\(name) still lacks \(HandOverPlan.summary(missing)). Stop the application and repeat the command."
-                        ]))
-        }
-        if !handOver.isErasing {
-            _ = try await ask(.change(.hsm(.migration(.beginErasure(name)))), requestID: requestID)
-            try await readBarrier()
-        }
-        var open = replicas.filter { $0.identity > request.after ?? "" }.sorted { $0.identity < $1.identity }[
-            ...]
-        let end: ContinuousClock.Instant = .now + MigrationLimits.slice / 2
-        while !open.isEmpty {
-            progress.remaining = open.count
-            guard .now < end else { return progress }
-            let batch = open.prefix(Self.erasuresAtOnce)
-            let results: [Result<String?, ManagementError>] = await withTaskGroup(
-                of: Result<String?, ManagementError>.self
-            ) { group in
-                for (identity, key, erasure) in batch {
-                    group.addTask { [self] in
-                        do throws(ManagementError) {
-                            return .success(
-                                try await erase(
-                                    Hex.decode(identity) ?? [], of: key, erasure, scope, partition))
-                        } catch {
-                            return .failure(error)
-                        }
-                    }
-                }
-                return await group.reduce(into: []) { $0.append($1) }
-            }
-            for result in results { if let label = try result.get() { progress.kept.append(label) } }
-            (progress.next, open) = (batch.last?.identity, open.dropFirst(batch.count))
-        }
-        if hasHelpers, case .erased(let remaining) = try await native(.eraseHelpers, on: name) {
-            progress.kept += remaining
-        }
-        _ = try await ask(.change(.hsm(.migration(.finishHandOver(name)))), requestID: requestID)
-        (progress.finished, progress.remaining, progress.next) = (true, 0, nil)
-        return progress
-    }
-
-    private enum Erasure {
-        case destroy
-        /// The last replica is destroyed only if the token has the key under its own name.
-        case destroyIfWritten
-        /// The application will use the replica itself, which must then not be extractable.
-        case restrict
-    }
-
-    /// Makes the replica of a master key non-extractable. An HSM that modifies no key gets a new object from another
-    /// HSM instead. After an interruption, the old object may be gone already.
-    private func restrict(_ identity: [UInt8], of key: ManagedKey, _ scope: MigrationScope)
-        async throws(ManagementError)
-    {
-        let name: EndpointName = scope.endpoint
-        let result = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
-        guard case .failure(let refusal) = result else { return }
-        let isMissing: Bool = refusal.kind == .keyNotFound
-        guard isMissing || refusal.isPolicyRefusal else { throw failure(result, name) }
-        let isIgnored: Bool = scope.ignored.contains(
-            isMissing ? ObjectDifference.partitionOnly : "CKA_EXTRACTABLE")
-        let object: PartitionObject? = try await withCatalog { catalog in
-            catalog.keys[key.operation].flatMap { catalog.partitionObjects(of: $0).first?.forHandOver }
-        }
-        guard let object,
-            await workingEndpoints().contains(where: { object.key?.sources.contains($0) == true })
-        else {
-            guard isIgnored else { throw failure(result, name) }
-            return
-        }
-        if !isMissing {
-            let destroyed = await call(
-                name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
-            if case .failure = destroyed { throw failure(destroyed, name) }
-        }
-        do throws(ManagementError) {
-            try await write(object, to: name, existing: 0)
-        } catch {
-            guard isMissing, isIgnored, error.code == .hsmPolicy else { throw error }
-        }
-    }
-
-    /// Destroys a replica. Returns its label if the HSM keeps it, in which case it is no longer extractable.
-    private func erase(
-        _ identity: [UInt8], of key: ManagedKey, _ erasure: Erasure, _ scope: MigrationScope,
-        _ partition: Partition
-    )
-        async throws(ManagementError) -> String?
-    {
-        let name: EndpointName = scope.endpoint
-        guard erasure != .restrict else {
-            try await restrict(identity, of: key, scope)
-            return nil
-        }
-        let object: PartitionObject? = try await withCatalog {
-            $0.partitionObjects(of: key).first { $0.key != nil }
-        }
-        if erasure == .destroyIfWritten, let object {
-            let matching: ObjectMatching = try await match(object.name, scope, partition)
-            let partners: [Int?] = matching.partners(
-                in: partition.slot, acceptsUnknown: scope.ignored.contains(ObjectDifference.proof))
-            let isPresent: Bool = partners.contains {
-                $0.map { matching.candidates[$0].number } == object.number
-            }
-            try Self.demandNone(
-                isPresent
-                    ? []
-                    : [
-                        "The last replica of \(key.displayName.quoted) is kept, because \(name) does not have that key under its own name."
-                    ])
-        }
-        let destroyed = await call(
-            name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
-        guard case .failure(let refusal) = destroyed else { return nil }
-        guard refusal.isPolicyRefusal, key.isInternal || key.partition == partition.slot else {
-            throw failure(destroyed, name)
-        }
-        let restricted = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
-        if case .failure(let error) = restricted, !error.isPolicyRefusal, error.kind != .keyNotFound {
-            throw failure(restricted, name)
-        }
-        return key.label
+    fileprivate func without(_ rare: [UInt64]) -> NativeObject {
+        var object: NativeObject = self
+        object.attributes.removeAll { rare.contains($0.type) }
+        if rare.contains(CKA.PRIVATE) { object.attributes.append(ObjectAttribute(CKA.PRIVATE, true)) }
+        return object
     }
 }
 

@@ -115,6 +115,19 @@ final class ClusterMigration: ServicePart {
         let listing: NativeListing = try await listing(of: scope.endpoint, id)
         var survey: TokenSurvey = TokenSurvey(.present, listing)
         guard survey.progress == nil else { return survey }
+        if scope.purpose == .adoption,
+            try await withCatalog({ catalog in
+                listing.objects.contains { $0.objectClass == CKO.SECRET_KEY && !catalog.isOwn($0) }
+            })
+        {
+            switch await knownAnswers(of: scope.endpoint) {
+            case nil:
+                survey.progress = "waiting for the known-answer test of \(scope.endpoint)"
+                return survey
+            case .wrong(let error)?: survey.problems.append("\(error.detail) \(error.whatToDo)")
+            case .passed?, .unknown?: break
+            }
+        }
         return try await withCatalog { catalog in
             let natives: [ForeignObject] = listing.objects.filter { !catalog.isOwn($0) }
             let present: [ForeignObject] = catalog.partitionObjects(in: partition.slot).map(\.name)
@@ -179,6 +192,7 @@ final class ClusterMigration: ServicePart {
             guard let partner = partners[position] else {
                 let other: PartitionObject? = missing.popLast()
                 result.differsFrom = other?.number
+                if let key = other?.key { await noticeReplacement(of: key, on: scope.endpoint) }
                 differences.append(
                     other.map {
                         ObjectDifference(
@@ -192,7 +206,9 @@ final class ClusterMigration: ServicePart {
                 differences.append(
                     ObjectDifference(
                         ObjectDifference.proof,
-                        reason: "the HSM refuses every computation that would identify the key"))
+                        reason:
+                            "the HSM refuses every computation that would identify the key; see --ignore proof"
+                    ))
             }
             let candidate: PartitionObject = matching.candidates[partner]
             if scope.purpose == .comparison, let key = candidate.key,

@@ -156,6 +156,22 @@ struct HandOverPlan {
             "\(name) holds the last working replica of keys that are left out, and the hand-over would destroy it: \($0). "
                 + "Activate those that are needed and purge the others, or hand over to an empty token."
         }
+        if !ignored.contains(ObjectDifference.partitionOnly) {
+            let escape: String = "If the application needs none of them, add --ignore partition-only."
+            if catalog.recovery.settings?.rollback?.isReconciled == false {
+                problems.append(
+                    "The cluster was rolled back, and newer keys may still be in quarantine. Run "
+                        + "'hsmcluster master-keys recover'. \(escape)")
+            }
+            add(
+                Array(
+                    catalog.keysInOrder.filter {
+                        $0.isInInventory && $0.partition == Partition.unassignedSlot
+                    })
+            ) {
+                "These keys belong to no partition: \($0). Move each to its own with 'hsmcluster keys move'. \(escape)"
+            }
+        }
         add(unknownReplicas) {
             "\(name) holds cluster keys that the catalog does not list: \($0). Run 'hsmcluster master-keys recover', or use an empty token."
         }
@@ -194,7 +210,9 @@ struct HandOverPlan {
             problems.append(
                 "\(name) has the same key store as \(twin). Declare that with 'hsmcluster endpoints share'.")
         }
-        if let refusal = catalog.readOnlyRefusal(needing: 1, of: [name]),
+        // The owner of a token is known only once it has been opened.
+        if catalog.endpoints[name]?.takesPart == true,
+            let refusal = catalog.readOnlyRefusal(needing: 1, of: [name]),
             catalog.endpoints[name]?.handOver?.isErasing != true
         {
             let error: ManagementError = ManagementError(refusal, requestID: nil)
@@ -274,7 +292,11 @@ extension Catalog {
                     ? "the cluster has no replica of it"
                     : "no HSM can export it; hand over \(key.verifiedEndpoints.listed()), or copy it with the vendor's tools"
         }
-        return profile(of: name).obstacle(to: .import, key.variant) ?? useObstacle(to: key.shape, on: name)
+        let measured: String? =
+            profile(of: name).obstacle(to: .import, key.variant) ?? useObstacle(to: key.shape, on: name)
             ?? (endpoints[name]?.profile?.holds(key.variant) == false ? "\(name) cannot hold such keys" : nil)
+        return measured.map {
+            "\($0); if the HSM has changed since its trials, run 'hsmcluster endpoints qualify \(name)'"
+        }
     }
 }

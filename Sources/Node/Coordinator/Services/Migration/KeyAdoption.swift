@@ -91,6 +91,11 @@ extension ServicePart {
         -> KeyAdoption.Result
     {
         try adoption.demandSupport()
+        // OpenSSL computes the public side of a pair's proof.
+        if adoption.name.objectClass == CKO.SECRET_KEY {
+            try await demandKnownAnswers(
+                of: adoption.endpoint, age: adoption.master == nil ? MigrationLimits.testAge : .zero)
+        }
         let uncompared: [UInt64] = try await demandNotDistrusted(adoption)
         var result: KeyAdoption.Result = try await attempt(adoption, requestID: requestID)
         result.uncompared = uncompared

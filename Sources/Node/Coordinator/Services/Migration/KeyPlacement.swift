@@ -18,7 +18,7 @@ struct KeyPlacement: Sendable {
 }
 
 private enum VendorCopy {
-    case otherKey
+    case otherKey, uncompared
     case sameKey(ForeignObject, hasUses: Bool)
 }
 
@@ -77,6 +77,7 @@ extension ServicePart {
                     placement.reach.append(name)
                     if isUncopyable { placement.uncopyableOn.append(name) }
                 case .otherKey?: limit += ", and the object with its name on \(name) is another key"
+                case .uncompared?: limit += ", and the object with its name on \(name) cannot be compared"
                 case nil: break
                 }
             } catch {
@@ -104,7 +105,9 @@ extension ServicePart {
                 replica: .application(replica), challenge: challenge, proof: described.proof,
                 lifetimeMilliseconds: 0)
             let found: [NativeObject] = try await read(adoption.name, on: name, expecting: [expected])
-            guard found.map(\.matches) == [[true]] else { return found.isEmpty ? nil : .otherKey }
+            guard found.map(\.matches) == [[true]] else {
+                return found.isEmpty ? nil : found.map(\.matches) == [[false]] ? .otherKey : .uncompared
+            }
             let uses: [UInt64] = (described.key.kind?.uses ?? []).filter(original.flag)
             return .sameKey(adoption.name, hasUses: uses.allSatisfy(found[0].attributes.flag))
         }

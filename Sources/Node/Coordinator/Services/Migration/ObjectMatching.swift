@@ -43,6 +43,8 @@ enum MigrationLimits {
     static let call: Duration = .seconds(15)
     /// How long a request works or waits before it reports its progress.
     static let slice: Duration = .seconds(10)
+    /// How long a known-answer test covers the adoption of keys that can be adopted again.
+    static let testAge: Duration = .seconds(30)
 }
 
 extension ServicePart {
@@ -73,9 +75,14 @@ extension ServicePart {
     func failure(_ result: Result<EndpointReply, EndpointFailure>, _ name: EndpointName) -> ManagementError {
         guard case .failure(let failure) = result else { return unexpected(nil) }
         let isAboutTheObject: Bool = [.keyNotFound, .keyMismatch, .invalidRequest].contains(failure.kind)
-        return ManagementError(
+        var error: ManagementError = ManagementError(
             failure.mayBeRefusal ? .hsmPolicy : isAboutTheObject ? .foreignKeyUnknown : .notEnoughEndpoints,
             detail: "\(name): \(failure.detail).")
+        if !failure.isPolicyRefusal, !isAboutTheObject {
+            error.whatToDo =
+                "Repeat the command. If the error recurs, run 'hsmcluster endpoints check \(name)'."
+        }
+        return error
     }
 
     /// Those of the endpoints that this node can call, with the ones in service first and faulty ones left out.

@@ -1,5 +1,5 @@
 // What the nodes need to know about keys whose HSM makes no copy, so that the application's original is the replica.
-// Each question throws if the HSM gives no clear answer.
+// Each question about one key throws if the HSM gives no clear answer.
 
 import ClusterModel
 import KeyCatalog
@@ -33,11 +33,46 @@ extension ServicePart {
             guard refusal.isPolicyRefusal else { throw failure(result, name) }
         } else if generated.proof.isReproduced(by: result) == false {
             throw ManagementError(
-                .notEnoughEndpoints,
+                .endpointFaulty,
                 detail: "The replica of key \(key.number) on \(name) has failed its check.",
                 whatToDo: "Run 'hsmcluster endpoints check \(name)', and repeat the command.")
         }
         return false
+    }
+
+    /// Has the token host check an original that it may still take for the replica, if the HSM has reused its handle.
+    /// The next scan then reports the loss.
+    func noticeReplacement(of key: ManagedKey, on name: EndpointName) async {
+        _ = try? await hasLostOriginal(key, on: name)
+    }
+
+    func dropLostReplica(of key: ManagedKey, on name: EndpointName) async throws(ManagementError) {
+        let loss: CatalogCommand = .dropReplica(
+            key.operation, endpoint: name, problem: "its original is gone")
+        _ = try await ask(.change(loss), requestID: nil)
+    }
+
+    /// Records the originals that the other HSMs have lost since their last scan, for the keys that `leaving` shares
+    /// with them. It gives up after a few seconds, because a drain can be urgent.
+    func noticeLostOriginals(besides leaving: EndpointName) async {
+        let keys: [ManagedKey] = await onLoop { loop in
+            loop.catalog.keyIndex.dependentOnOriginals.compactMap { loop.catalog.keys[$0] }
+                .filter { $0.replicas[leaving]?.isVerified == true }
+        }
+        let end: ContinuousClock.Instant = .now + DiscoveryLimits.call
+        for name in await callable(keys.flatMap(\.verifiedEndpoints)) where name != leaving && .now < end {
+            let scan: EndpointRequest = .hsm(.inventory(InventoryQuery(revision: nil)))
+            guard
+                case .success(.hsm(.inventory(let update))) = await call(
+                    name, scan, within: DiscoveryLimits.call)
+            else { continue }
+            let listed: Set<[UInt8]?> = Set(update.added.map(\.identity))
+            for key in keys where !listed.contains(key.generated?.identity.bytes) && .now < end {
+                if (try? await hasLostOriginal(key, on: name)) == true {
+                    try? await dropLostReplica(of: key, on: name)
+                }
+            }
+        }
     }
 
     /// Those of the available endpoints on which the key's replica is an original.

@@ -284,12 +284,12 @@ extension EndpointJob {
 }
 
 extension EndpointRequest {
-    /// Whether it is a step in the creation of a replica, or a trial.
+    /// Whether it is a step in the creation of a replica or in a migration, or a trial.
     fileprivate var needsThisHSM: Bool {
         switch self {
         case .generate, .importKey, .exportKey, .verify, .adoptKey, .examine, .packageObject, .combine,
             .importWrapped, .transportKey, .hsm(.adoptObject), .hsm(.describeForeign),
-            .hsm(.packageRandomKey),
+            .hsm(.packageRandomKey), .hsm(.native), .hsm(.checkReplica), .destroy, .restrict,
             .hsm(.repairReplica), .hsm(.qualify), .hsm(.tryKey), .hsm(.sealing):
             true
         case .asOwner(_, let request): request.needsThisHSM

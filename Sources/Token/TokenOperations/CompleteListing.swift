@@ -27,10 +27,9 @@ extension TokenOperator {
             try list(&inventory)
             var listing: CompleteListing = inventory.listings.first { $0.id == id } ?? CompleteListing(id: id)
             inventory.listings.removeAll { $0.id == id }
-            // After an error, the next request begins again.
-            let result: NativeListing = try advance(&listing, &inventory)
-            inventory.listings = inventory.listings.suffix(Self.keptListings - 1) + [listing]
-            return result
+            // On a large and busy token, a listing has to outlast errors.
+            defer { inventory.listings = inventory.listings.suffix(Self.keptListings - 1) + [listing] }
+            return try advance(&listing, &inventory)
         }
     }
 
@@ -70,15 +69,19 @@ extension TokenOperator {
         -> [ObjectHandle]
     {
         guard listing.attempts < ErrorEvidence.repetitions else {
-            throw EndpointFailure(.busy, detail: "the objects' handles keep changing while the token is read")
+            listing = CompleteListing(id: listing.id)
+            throw EndpointFailure(
+                .returnValue, returnValue: CKR.OBJECT_HANDLE_INVALID,
+                detail: "scan: the objects' handles keep changing while the token is read")
         }
-        (listing.start, listing.attempts) = (inventory.reads, listing.attempts + 1)
+        let start: Int = inventory.reads
         // The newest objects are the likeliest to be deleted meanwhile.
         let handles: [ObjectHandle] = inventory.recent.union(inventory.backlog).union(inventory.entries.keys)
             .sorted { $0.number < $1.number }
         let chosen: [ObjectHandle] =
             handles.isEmpty ? [] : Array(Set([handles[0], handles[handles.count / 2]]))
         let invalid: [ObjectHandle] = try read(chosen, &inventory)
+        (listing.start, listing.attempts) = (start, listing.attempts + 1)
         listing.samples = chosen.filter { !invalid.contains($0) }.map { ($0, inventory.entries[$0]?.name) }
         return invalid
     }

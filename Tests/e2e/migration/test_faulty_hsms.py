@@ -1,12 +1,13 @@
-"""A migration succeeds only if its job is done, also when an HSM miscalculates, fails or renumbers its objects."""
+"""A migration succeeds if and only if its job can be done, also on HSMs that are faulty, saturated or unusual."""
 
 import os
 import re
 
 import pytest
 
-from e2e.migration.estate import attempt, data, direct, only, pair, report, secret
+from e2e.migration.estate import attempt, data, differences, direct, encrypt_cbc, on_token, only, pair, report, secret
 from e2e.support.commands import eventually, wait_for
+from e2e.support.cryptoki import words
 from e2e.support.session import Session, check_value, software_encrypt
 
 TWO = ["hsm-a", "hsm-b"]
@@ -85,3 +86,51 @@ def test_hand_over_destroys_no_last_good_replica_of_another_partition(cluster, f
     with cluster.module() as module:
         session = Session(module, slot, "cms")
         eventually(lambda: attempt(session.encrypt, session.key("issuing")), software_encrypt(value))
+
+
+@pytest.mark.short
+def test_consent_to_leave_objects_out_hides_no_failed_write(cluster):
+    with cluster.application() as session:
+        secret(session, "issuing", os.urandom(32), EXTRACTABLE=False)
+        data(session, "settings", b"value", private=False)
+    command = "hand-over", "hsm-b", "--ignore", "partition-only"
+    cluster.order("hsm-b", "C_CreateObject 0x30")
+    assert "DEVICE_ERROR" in differences(report(cluster, *command, ok=False))["settings"]
+
+    # A refusal would recur, so the object is left out, with the reason.
+    cluster.order("hsm-b", "vendor always-private")
+    text = wait_for(
+        "the hand-over",
+        lambda: (done := cluster.cli("endpoints", *command, "--yes", ok=None)).returncode == 0 and done.text,
+    )
+    assert re.search("settings .* left out: .*CKA_PRIVATE", text) and "Objects that are left out: 1." in text
+    assert ("SECRET_KEY", b"issuing") in on_token(cluster, "hsm-b")
+
+
+@pytest.mark.short
+def test_migration_waits_for_saturated_hsms(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, MASTER, os.urandom(32), **only("ENCRYPT", "DERIVE"))
+        for number in range(4):
+            secret(token, f"key {number}", os.urandom(32), EXTRACTABLE=False)
+        data(token, "settings", b"value", private=False)
+    original = on_token(cluster, "hsm-a", skips_cluster=True)
+    # The command's own concurrent requests overflow this queue.
+    for name in TWO:
+        cluster.order(name, "capacity 200 1 2")
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+    report(cluster, "compare", "hsm-a")
+    report(cluster, "hand-over", "hsm-a")
+    assert on_token(cluster, "hsm-a") == original
+
+
+@pytest.mark.short
+@pytest.mark.cluster(vendors=dict.fromkeys(TWO, "nshield"))
+def test_restricted_key_is_adopted_on_an_hsm_that_stores_no_extractable_copy(cluster):
+    with direct(cluster, "hsm-a") as token:
+        secret(token, "cbc", value := os.urandom(32), ALLOWED_MECHANISMS=words("CKM_AES_CBC"))
+    report(cluster, "adopt", "hsm-a", "--allow-single-replica")
+    report(cluster, "compare", "hsm-a", "--ignore", "CKA_EXTRACTABLE")
+    with cluster.application() as session:
+        assert encrypt_cbc(session, session.key("cbc")) == software_encrypt(value, bytes(16))
+        assert attempt(session.encrypt, session.key("cbc")) is None

@@ -154,7 +154,16 @@ extension Endpoints {
                 let result: ObjectResult? = results[compared.object.name]
                 report.objects[position].object.action =
                     result?.error == nil ? result?.object.action ?? TokenObject.Action.none : nil
-                if !compared.agrees { report.objects[position].error = result?.error ?? compared.error }
+                if !compared.agrees {
+                    report.objects[position].error = result?.error ?? compared.error
+                } else if compared.isLeftOut, let result {
+                    // Consent to leave objects out does not cover those that a repetition may write.
+                    if result.isRefused {
+                        report.objects[position].object.detail = result.error
+                    } else {
+                        report.objects[position].error = result.error
+                    }
+                }
             }
             report.passed = report.problems.isEmpty && report.objects.allSatisfy(\.agrees)
         }
@@ -181,17 +190,34 @@ extension Endpoints {
         private func finish(_ report: MigrationReport, _ summary: String) throws {
             var report: MigrationReport = report
             report.warnings += report.objects.acceptedDifferences
+            var summary: String = summary
+            let leftOut: Int = report.objects.objectCount { $0.agrees && $0.isLeftOut }
+            if leftOut > 0 { summary += " Objects that are left out: \(leftOut)." }
+            if report.objects.flatMap(\.differences).contains(where: {
+                !$0.accepted && $0.kind.hasPrefix("CKA_")
+            }) {
+                summary +=
+                    " Correct the attributes that differ on either side, or accept each with --ignore and its name."
+            }
             try report.finish(options, summary: summary) { outcome in
                 let open: [String] = outcome.differences.filter { !$0.accepted }.map(\.text)
                 guard open.isEmpty else { return open.joined(separator: "; ") }
-                if outcome.differences.contains(where: {
-                    [ObjectDifference.partitionOnly, ObjectDifference.unexportable].contains($0.kind)
-                }) {
-                    return "left out"
+                if outcome.isLeftOut {
+                    let reason: String? =
+                        outcome.object.detail ?? outcome.differences.compactMap(\.reason).first
+                    return "left out" + (reason.map { ": \($0)" } ?? "")
                 }
                 return outcome.object.action == TokenObject.Action.none
                     ? "present" : outcome.object.adopted && !dryRun ? "written" : "to be written"
             }
+        }
+    }
+}
+
+extension ObjectResult {
+    fileprivate var isLeftOut: Bool {
+        differences.contains {
+            [ObjectDifference.partitionOnly, ObjectDifference.unexportable].contains($0.kind)
         }
     }
 }

@@ -10,6 +10,10 @@ import ManagementModel
 struct ObjectResult: Encodable, Sendable {
     var object: TokenObject
     var error: String?
+    /// The error is the HSM's policy, and would recur.
+    var isRefused: Bool = false
+
+    private enum CodingKeys: CodingKey { case object, error }
 
     var differences: [ObjectDifference] { object.differences ?? [] }
 
@@ -65,7 +69,9 @@ struct TokenMigration: Sendable {
                 let remedy: String =
                     problem.approval.map { "Ask the approvers to run 'hsmcluster approvals approve \($0)'." }
                     ?? problem.whatToDo
-                return ObjectResult(object: object, error: "\(problem.detail) \(remedy)")
+                return ObjectResult(
+                    object: object, error: "\(problem.detail) \(remedy)",
+                    isRefused: problem.code == .hsmPolicy)
             }
         } done: { position, outcome in
             (outcomes[position], done) = (outcome, done + 1)
@@ -194,7 +200,8 @@ extension [ObjectResult] {
         for outcome in self {
             for difference in outcome.differences where difference.accepted {
                 counts[difference.reason ?? "they are ignored", default: ([], [])].kinds.insert(
-                    difference.kind)
+                    difference.kind == ObjectDifference.unexportable
+                        ? ObjectDifference.partitionOnly : difference.kind)
                 counts[difference.reason ?? "they are ignored"]?.objects.insert(outcome.object)
             }
         }

@@ -176,7 +176,9 @@ extension ClusterMigration {
         let object: ForeignObject = request.object.name
         guard !matching.natives.isEmpty else {
             throw ManagementError(
-                .foreignKeyUnknown, detail: "\(name) has no such object labelled '\(request.label.quotable)'."
+                .foreignKeyUnknown,
+                detail: "\(name) has no such object labelled '\(request.label.quotable)'.",
+                whatToDo: "If the application has just deleted or renamed it, repeat the command."
             )
         }
         if object.hasSecret, partners.contains(nil) {
@@ -263,7 +265,7 @@ extension ClusterMigration {
     private func examine(_ object: ForeignObject, on name: EndpointName) async throws(ManagementError)
         -> ForeignKeyReport
     {
-        let result = await call(name, .examine(object.name), within: MigrationLimits.call)
+        let result = await callPatiently(name, .examine(object.name))
         guard case .success(.examined(let report)) = result else { throw failure(result, name) }
         return report
     }

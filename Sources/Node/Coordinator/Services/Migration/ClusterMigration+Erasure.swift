@@ -36,6 +36,8 @@ extension ClusterMigration {
         let listing: NativeListing = try await listing(of: name, request.listing)
         (progress.remaining, progress.next) = (listing.unread, request.after)
         guard listing.unread == 0 else { return progress }
+        // An object that cannot be read may be a replica.
+        try Self.demandNone(TokenSurvey(.writing, listing).problems)
         var (replicas, hasHelpers): ([(identity: String, key: ManagedKey, erasure: Erasure)], Bool) = (
             [], false
         )
@@ -46,7 +48,7 @@ extension ClusterMigration {
                 plan.replicas.filter { !plan.keeps($0.value) }.map {
                     (
                         Hex.encode($0.key), $0.value,
-                        plan.isLastReplica(of: $0.value) ? .destroyIfWritten : .destroy
+                        plan.mustSurvive($0.value) ? .destroyIfSafe : .destroy
                     )
                 } + plan.ownReplicas.map { (Hex.encode($0.key), $0.value, .restrict) }
             hasHelpers = plan.hasHelpers
@@ -54,8 +56,7 @@ extension ClusterMigration {
             let missing: [ForeignObject] =
                 handOver.ignored.contains(ObjectDifference.partitionOnly) ? [] : plan.missing
             try Self.demandNone(
-                TokenSurvey(.writing, listing).problems
-                    + plan.problems(ignoring: handOver.ignored, names, isWritten: true)
+                plan.problems(ignoring: handOver.ignored, names, isWritten: true)
                     + (missing.isEmpty
                         ? []
                         : [
@@ -102,8 +103,8 @@ extension ClusterMigration {
 
     private enum Erasure {
         case destroy
-        /// The last replica is destroyed only if the token has the key under its own name.
-        case destroyIfWritten
+        /// Only if another HSM proves that it has the key, or if the token has it under its own name.
+        case destroyIfSafe
         /// The application will use the replica itself, which must then not be extractable.
         case restrict
     }
@@ -114,7 +115,7 @@ extension ClusterMigration {
         async throws(ManagementError)
     {
         let name: EndpointName = scope.endpoint
-        let result = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
+        let result = await callPatiently(name, .restrict(identity: identity))
         guard case .failure(let refusal) = result else { return }
         let isMissing: Bool = refusal.kind == .keyNotFound
         guard isMissing || refusal.isPolicyRefusal else { throw failure(result, name) }
@@ -130,8 +131,11 @@ extension ClusterMigration {
             return
         }
         if !isMissing {
-            let destroyed = await call(
-                name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
+            if let doubt = await doubt(aboutOtherReplicasOf: key, besides: name) {
+                throw keeping(key, on: name, because: doubt)
+            }
+            let destroyed = await callPatiently(
+                name, .destroy(identity: identity, label: key.label))
             if case .failure = destroyed { throw failure(destroyed, name) }
         }
         do throws(ManagementError) {
@@ -144,12 +148,11 @@ extension ClusterMigration {
     /// The catalog may not know yet that the other replicas are lost or damaged. Nil if one of them has just shown
     /// that it is the key.
     private func doubt(aboutOtherReplicasOf key: ManagedKey, besides name: EndpointName) async -> String? {
-        guard key.state == .usable, key.sealed == nil, !key.isReplaceable, let generated = key.generated
-        else { return nil }
+        guard key.state == .usable, key.sealed == nil, let generated = key.generated else { return nil }
         let paths: [EndpointName] = await onLoop { [name] + $0.catalog.otherPaths(of: name) }
         var doubt: String = "no other HSM with it is available"
         for other in await callable(key.verifiedEndpoints) where !paths.contains(other) {
-            let result = await call(other, key.checking(generated.identity), within: MigrationLimits.call)
+            let result = await callPatiently(other, key.checking(generated.identity))
             if generated.proof.isReproduced(by: result) == true { return nil }
             guard case .failure(let error) = result else {
                 handle.activity.results.record([ResultReport(.suspect, on: other, key: key.operation)])
@@ -163,14 +166,25 @@ extension ClusterMigration {
         return doubt
     }
 
-    private func isWritten(_ object: PartitionObject?, _ scope: MigrationScope, _ partition: Partition)
+    private func isWritten(_ key: ManagedKey, _ scope: MigrationScope, _ partition: Partition)
         async throws(ManagementError) -> Bool
     {
-        guard let object else { return false }
+        guard let object = try await withCatalog({ $0.partitionObjects(of: key).first { $0.key != nil } })
+        else {
+            return false
+        }
         let matching: ObjectMatching = try await match(object.name, scope, partition)
         let partners: [Int?] = matching.partners(
             in: partition.slot, acceptsUnknown: scope.ignored.contains(ObjectDifference.proof))
         return partners.contains { $0.map { matching.candidates[$0].number } == object.number }
+    }
+
+    private func keeping(_ key: ManagedKey, on name: EndpointName, because doubt: String) -> ManagementError {
+        ManagementError(
+            .handOverRefused,
+            detail: "The last replica of \(key.displayName.quoted) is kept, because \(doubt).",
+            whatToDo: "Repeat the command when another HSM has the key, or abandon the hand-over with "
+                + "'hsmcluster endpoints enable \(name)'.")
     }
 
     /// Destroys a replica. Returns its label if the HSM keeps it, in which case it is no longer extractable.
@@ -185,22 +199,14 @@ extension ClusterMigration {
             try await restrict(identity, of: key, scope)
             return nil
         }
-        let object: PartitionObject? = try await withCatalog {
-            $0.partitionObjects(of: key).first { $0.key != nil }
-        }
-        let doubt: String? = erasure == .destroy ? await doubt(aboutOtherReplicasOf: key, besides: name) : nil
-        if doubt != nil || erasure == .destroyIfWritten && (object != nil || key.isInInventory),
-            try await !isWritten(object, scope, partition)
+        if erasure == .destroyIfSafe, let doubt = await doubt(aboutOtherReplicasOf: key, besides: name),
+            try await !isWritten(key, scope, partition)
         {
-            let reason: String = doubt ?? "\(name) does not have that key under its own name"
-            throw ManagementError(
-                .handOverRefused,
-                detail: "The last replica of \(key.displayName.quoted) is kept, because \(reason).",
-                whatToDo: "Repeat the command when another HSM has the key, or abandon the hand-over with "
-                    + "'hsmcluster endpoints enable \(name)'.")
+            throw keeping(
+                key, on: name, because: "\(doubt), and \(name) does not have that key under its own name")
         }
-        let destroyed = await call(
-            name, .destroy(identity: identity, label: key.label), within: MigrationLimits.call)
+        let destroyed = await callPatiently(
+            name, .destroy(identity: identity, label: key.label))
         guard case .failure(let refusal) = destroyed else { return nil }
         guard refusal.isPolicyRefusal else { throw failure(destroyed, name) }
         guard key.isInternal || key.partition == partition.slot else {
@@ -212,7 +218,7 @@ extension ClusterMigration {
                     "Hand over to an empty token, and abandon this hand-over with 'hsmcluster endpoints enable \(name)'."
             )
         }
-        let restricted = await call(name, .restrict(identity: identity), within: MigrationLimits.call)
+        let restricted = await callPatiently(name, .restrict(identity: identity))
         if case .failure(let error) = restricted, !error.isPolicyRefusal, error.kind != .keyNotFound {
             throw failure(restricted, name)
         }

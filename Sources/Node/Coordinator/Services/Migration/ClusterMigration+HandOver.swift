@@ -212,8 +212,8 @@ extension ClusterMigration {
                     replica: key.specification(identity), wrapped: nil, proof: proof)
                 if let way {
                     guard let destination else { continue }
-                    let result = await call(
-                        way, key.export(identity, to: destination), within: MigrationLimits.call)
+                    let result = await callPatiently(
+                        way, key.export(identity, to: destination))
                     guard case .success(.wrapped(let wrapped)) = result else { throw failure(result, way) }
                     source.wrapped = wrapped
                 }

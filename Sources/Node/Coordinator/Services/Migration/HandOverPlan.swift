@@ -84,6 +84,15 @@ struct HandOverPlan {
             && !key.verifiedEndpoints.contains(where: others.all.contains)
     }
 
+    /// Whether an application still needs the key, here or in the cluster.
+    func mustSurvive(_ key: ManagedKey) -> Bool {
+        guard key.isInternal else { return key.isInInventory || key.partition != partition.slot }
+        return key.requestID.generatesStorageKey
+            && catalog.objects.values.contains {
+                $0.partition != partition.slot && $0.attributes.value(CKA.sealedValue) != nil
+            }
+    }
+
     /// What other partitions would lose with the token's replicas.
     var lossesOfOthers: [String] {
         var losses: [String] = []
@@ -93,11 +102,7 @@ struct HandOverPlan {
                 "\(name) holds the last working replica of keys of other partitions: \(summary(lost)). Return their "
                     + "other HSMs to service, or purge the keys that are no longer needed.")
         }
-        if keys.contains(where: { $0.requestID.generatesStorageKey && isLastReplica(of: $0) }),
-            catalog.objects.values.contains(where: {
-                $0.partition != partition.slot && $0.attributes.value(CKA.sealedValue) != nil
-            })
-        {
+        if keys.contains(where: { $0.isInternal && mustSurvive($0) && isLastReplica(of: $0) }) {
             losses.append(
                 "\(name) holds the last working replica of the key that encrypts the data of other partitions. "
                     + "Add another HSM, or return one to service.")
@@ -180,7 +185,8 @@ struct HandOverPlan {
         for (object, count) in natives where count > wanted[object] ?? 0 {
             if wanted[object] != nil || object.partialNames.contains(where: taken.contains) {
                 ambiguous.append(object)
-            } else if object.hasSecret, !index.objects(named: object, in: catalog).isEmpty {
+            } else if object.hasSecret, index.objects(named: object, in: catalog).contains(where: \.wasServed)
+            {
                 stale.append(object)
             } else {
                 extra.append(object)
@@ -277,6 +283,9 @@ extension PartitionObject {
         return object
     }
 
+    /// False for the record that a failed adoption has left.
+    fileprivate var wasServed: Bool { key.map { $0.state == .usable || $0.isDestroyed } ?? true }
+
     /// True for a master key that an operator has created. Applications see the label and CKA_ID of its replicas.
     var isOwnReplica: Bool { isMasterKey && name.name.identity == key?.generated?.identity.bytes }
 }
@@ -290,7 +299,7 @@ extension Catalog {
                 ? "it is only in the software key store; activate a key store on the HSMs first"
                 : key.verifiedEndpoints.isEmpty
                     ? "the cluster has no replica of it"
-                    : "no HSM can export it; hand over \(key.verifiedEndpoints.listed()), or copy it with the vendor's tools"
+                    : "no HSM can export it; hand over \(key.verifiedEndpoints.listed(with: "or")), or copy it with the vendor's tools"
         }
         let measured: String? =
             profile(of: name).obstacle(to: .import, key.variant) ?? useObstacle(to: key.shape, on: name)

@@ -221,21 +221,27 @@ extension ServicePart {
         async throws(ManagementError) -> (key: ApplicationKey, proof: KeyProof)
     {
         func describe(chosen: ApplicationKey?) async -> Result<EndpointReply, EndpointFailure> {
-            await call(
+            await callPatiently(
                 adoption.endpoint,
                 .hsm(
                     .describeForeign(
                         adoption.name, challenge: challenge, chosenProof: chosen?.chosenProof,
                         mayChooseProof: chosen == nil,
-                        options: DescriptionOptions())),
-                within: MigrationLimits.call)
+                        options: DescriptionOptions(proofMechanism: chosen?.proofMechanism))))
         }
         var result: Result<EndpointReply, EndpointFailure> = await describe(chosen: nil)
         if case .success(.hsm(.foreignKey(let key, _, isExtractable: true))) = result,
             key.proofMechanism == nil
         {
-            for choice in try await withCatalog({ $0.proofChoices(for: key) })
-            where !refused.contains(choice.provingAttribute) {
+            // Only a replica that arrives wrapped is free of its original's CKA_ALLOWED_MECHANISMS.
+            let choices: [ApplicationKey] = try await withCatalog { catalog in
+                let staysRestricted: Bool =
+                    key.template.value(CKA.ALLOWED_MECHANISMS) != nil && !KeyLabel.names(key.template)
+                    && KeyVariant(key).map { catalog.profile(of: adoption.endpoint).allows(.export, $0) }
+                        == false
+                return staysRestricted ? key.permittedProofs : catalog.proofChoices(for: key)
+            }
+            for choice in choices where !refused.contains(choice.provingAttribute) {
                 if choice == key { break }
                 let other: Result<EndpointReply, EndpointFailure> = await describe(chosen: choice)
                 if case .failure(let failure) = other, failure.mayBeRefusal { continue }

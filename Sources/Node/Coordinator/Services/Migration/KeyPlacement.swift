@@ -118,7 +118,7 @@ extension ServicePart {
         }
         guard let found else { return nil }
         let copy: ForeignKey = ForeignKey(label: found.label, identity: found.identity)
-        let result = await call(name, .examine(copy), within: DiscoveryLimits.call)
+        let result = await callPatiently(name, .examine(copy))
         guard case .success(.examined(let report)) = result else { throw failure(result, name) }
         // An HSM that cannot tell the check value leaves the decision to the key's proof.
         guard
@@ -134,12 +134,12 @@ extension ServicePart {
     /// The known objects after a search for a label, which does not wait until a large token has been read. Empty if
     /// the token host is too old for that request.
     func search(_ name: EndpointName, for label: String) async throws(ManagementError) -> [KeyObject] {
-        let inspected = await call(name, .inspect, within: MigrationLimits.call)
+        let inspected = await callPatiently(name, .inspect)
         guard case .success(.token(let token)) = inspected else { throw failure(inspected, name) }
         guard token.servesHSMRequests == true else { return [] }
         var query: InventoryQuery = InventoryQuery(revision: nil)
         query.labels = [label]
-        let result = await call(name, .hsm(.inventory(query)), within: MigrationLimits.call)
+        let result = await callPatiently(name, .hsm(.inventory(query)))
         guard case .success(.hsm(.inventory(let update))) = result else { throw failure(result, name) }
         return update.added
     }

@@ -38,60 +38,7 @@ struct ObjectMatching: Sendable {
     }
 }
 
-enum MigrationLimits {
-    /// How long an HSM may take for one object, which needs dozens of calls.
-    static let call: Duration = .seconds(15)
-    /// How long a request works or waits before it reports its progress.
-    static let slice: Duration = .seconds(10)
-    /// How long a known-answer test covers the adoption of keys that can be adopted again.
-    static let testAge: Duration = .seconds(30)
-}
-
 extension ServicePart {
-    /// The catalog is not kept across a call to an HSM, because each change would then copy its tables.
-    func withCatalog<Value>(_ body: (Catalog) throws(ManagementError) -> Value) async throws(ManagementError)
-        -> Value
-    {
-        try body(await onLoop { $0.catalog })
-    }
-
-    func native(_ request: NativeRequest, on name: EndpointName) async throws(ManagementError) -> NativeReply
-    {
-        let result: Result<EndpointReply, EndpointFailure> = await call(
-            name, .hsm(.native(request)), within: MigrationLimits.call)
-        guard case .success(.hsm(.native(let reply))) = result else { throw failure(result, name) }
-        return reply
-    }
-
-    func read(_ object: ForeignObject, on name: EndpointName, expecting proofs: [ExpectedProof] = [])
-        async throws(ManagementError) -> [NativeObject]
-    {
-        guard case .objects(let found) = try await native(.read(object, expecting: proofs), on: name),
-            found.allSatisfy({ $0.matches.count == proofs.count })
-        else { throw unexpected(nil) }
-        return found
-    }
-
-    func failure(_ result: Result<EndpointReply, EndpointFailure>, _ name: EndpointName) -> ManagementError {
-        guard case .failure(let failure) = result else { return unexpected(nil) }
-        let isAboutTheObject: Bool = [.keyNotFound, .keyMismatch, .invalidRequest].contains(failure.kind)
-        var error: ManagementError = ManagementError(
-            failure.mayBeRefusal ? .hsmPolicy : isAboutTheObject ? .foreignKeyUnknown : .notEnoughEndpoints,
-            detail: "\(name): \(failure.detail).")
-        if !failure.isPolicyRefusal, !isAboutTheObject {
-            error.whatToDo =
-                "Repeat the command. If the error recurs, run 'hsmcluster endpoints check \(name)'."
-        }
-        return error
-    }
-
-    /// Those of the endpoints that this node can call, with the ones in service first and faulty ones left out.
-    func callable(_ names: [EndpointName]) async -> [EndpointName] {
-        await onLoop { loop in
-            reachable(loop.snapshot).filter { names.contains($0) && loop.catalog.endpoints[$0]?.fault == nil }
-        }
-    }
-
     func match(_ object: ForeignObject, on name: EndpointName, with candidates: [PartitionObject])
         async throws(ManagementError) -> ObjectMatching
     {
@@ -116,8 +63,8 @@ extension ServicePart {
                 // A purged key has lost the template that its proof needs, so the original's own is used.
                 var isSame: Bool?
                 if natives.count == 1 {
-                    let result = await call(
-                        name, key.comparing(with: object.name), within: MigrationLimits.call)
+                    let result = await callPatiently(
+                        name, key.comparing(with: object.name))
                     switch result {
                     case .success(let reply): isSame = key.isSameKey(as: reply)
                     case .failure(let refusal):
@@ -208,8 +155,8 @@ extension ServicePart {
                 .notEnoughEndpoints, detail: "No HSM with key \(key.number) is available for the comparison.")
             : nil
         for name in holders {
-            let result = await call(
-                name, .verify(replica, challenge: challenge), within: MigrationLimits.call)
+            let result = await callPatiently(
+                name, .verify(replica, challenge: challenge))
             if let proof = try? result.get().keyProof {
                 return ExpectedProof(
                     replica: replica, challenge: challenge, proof: proof, lifetimeMilliseconds: 0)

@@ -14,7 +14,7 @@ extension ServicePart {
         let trial: HSMRequest = .describeForeign(
             object, challenge: Identifier128.fresh().challenge, chosenProof: nil, mayChooseProof: true,
             options: DescriptionOptions(triesCopy: true))
-        let result = await call(name, .hsm(trial), within: MigrationLimits.call)
+        let result = await callPatiently(name, .hsm(trial))
         guard case .failure(let refusal) = result else { return false }
         guard refusal.isPolicyRefusal else { throw failure(result, name) }
         // Any other refusal concerns the proof that follows the copy.
@@ -26,7 +26,7 @@ extension ServicePart {
         guard key.isUnexportable, key.replicas[name]?.isVerified == true, let generated = key.generated else {
             return false
         }
-        let result = await call(name, key.checking(generated.identity), within: MigrationLimits.call)
+        let result = await callPatiently(name, key.checking(generated.identity))
         if case .failure(let refusal) = result {
             if refusal.kind == .keyNotFound { return true }
             // The comparison reports a key with which the HSM computes nothing.

@@ -62,7 +62,10 @@ extension ServicePart {
             if case .refused(_, let reason) = outcome {
                 throw ManagementError(
                     .generationFailed,
-                    detail: "The cluster cannot create the key that encrypts private data: \(reason)")
+                    detail: "The cluster cannot create the key that encrypts private data: \(reason)",
+                    whatToDo:
+                        "It needs HSMs that can replicate AES keys; see 'hsmcluster endpoints list'."
+                )
             }
             try await readBarrier()
             try await pause()

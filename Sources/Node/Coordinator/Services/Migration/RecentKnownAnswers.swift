@@ -76,7 +76,8 @@ extension ServicePart {
     }
 
     private func runKnownAnswers(on name: EndpointName) async -> RecentKnownAnswers.Verdict {
-        let result = await call(name, .hsm(.testVectors(isThorough: false)), within: MigrationLimits.call * 4)
+        let result = await callPatiently(
+            name, .hsm(.testVectors(isThorough: false)), within: MigrationLimits.call * 4)
         switch result {
         case .success(.hsm(.wrongFunctions(let functions, _, _))) where !functions.isEmpty:
             handle.activity.results.record([ResultReport(.suspect, on: name, key: nil)])

@@ -13,12 +13,20 @@ struct CompleteListing {
     /// Read first and last. If one of them has another name then, the module may have renumbered all objects.
     var samples: [(handle: ObjectHandle, name: ForeignObject?)] = []
     var attempts: Int = 0
+    var abandonedAt: Duration?
     /// In how many successive requests a handle was listed and then invalid.
     var invalidReads: [ObjectHandle: Int] = [:]
 }
 
 extension TokenOperator {
     private static var keptListings: Int { 8 }
+    /// The token host repeats a request that has failed, which must not begin the listing again.
+    private static var pauseAfterAbandoning: Duration { .seconds(5) }
+    private static var unstableHandles: EndpointFailure {
+        EndpointFailure(
+            .returnValue, returnValue: CKR.OBJECT_HANDLE_INVALID,
+            detail: "scan: the objects' handles keep changing while the token is read")
+    }
 
     /// Every token object as it has been since the listing was first requested. Applications that are connected
     /// directly can rename objects without the inventory noticing soon.
@@ -26,6 +34,10 @@ extension TokenOperator {
         try cache.inventory.withLock { inventory in
             try list(&inventory)
             var listing: CompleteListing = inventory.listings.first { $0.id == id } ?? CompleteListing(id: id)
+            if let time = listing.abandonedAt {
+                guard Inventory.now - time >= Self.pauseAfterAbandoning else { throw Self.unstableHandles }
+                listing = CompleteListing(id: id)
+            }
             inventory.listings.removeAll { $0.id == id }
             // On a large and busy token, a listing has to outlast errors.
             defer { inventory.listings = inventory.listings.suffix(Self.keptListings - 1) + [listing] }
@@ -69,10 +81,8 @@ extension TokenOperator {
         -> [ObjectHandle]
     {
         guard listing.attempts < ErrorEvidence.repetitions else {
-            listing = CompleteListing(id: listing.id)
-            throw EndpointFailure(
-                .returnValue, returnValue: CKR.OBJECT_HANDLE_INVALID,
-                detail: "scan: the objects' handles keep changing while the token is read")
+            listing.abandonedAt = Inventory.now
+            throw Self.unstableHandles
         }
         let start: Int = inventory.reads
         // The newest objects are the likeliest to be deleted meanwhile.

@@ -1,5 +1,6 @@
 """A migration succeeds if and only if its job can be done, also on HSMs that are faulty, saturated or unusual."""
 
+import json
 import os
 import re
 
@@ -44,9 +45,10 @@ def test_no_object_is_skipped_when_handles_change(cluster):
     complete = 0
     for rule in ["0x82 once", "0x82 every=3", "0x82", "renumber every=7", "renumber every=13", "renumber every=31"]:
         cluster.order("hsm-a", f"C_GetAttributeValue {rule}")
-        plan = cluster.try_json("endpoints", "adopt", "hsm-a", "--dry-run")
-        if plan:
-            complete += 1
+        done = cluster.cli("endpoints", "adopt", "hsm-a", "--dry-run", "--output", "json", ok=None)
+        assert "No progress" not in done.text, rule
+        if done.returncode == 0:
+            complete, plan = complete + 1, json.loads(done.stdout)
             assert [(one["object"]["label"], one["object"].get("count")) for one in plan["objects"]] == [
                 (label, None) for label in sorted(labels)
             ], rule

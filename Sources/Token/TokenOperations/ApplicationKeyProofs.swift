@@ -20,7 +20,7 @@ extension Mechanism {
 }
 
 extension MechanismUse {
-    /// The proof of an EC key whose public half is unknown: the check value of its agreement with the curve's generator.
+    /// The proof of an EC key whose public half is unknown: the check value of its agreement with the generator.
     static var agreement: MechanismUse { MechanismUse(CKM.ECDH1_DERIVE, CKF.DERIVE) }
 }
 

@@ -88,12 +88,12 @@ def test_key_without_a_check_value_is_proved_after_each_call(cluster):
             assert use(session, keys[label]) == right[label], label
         assert outcome(session.verify, "SHA256_HMAC", keys["hmac"], bytes(32)) == "SIGNATURE_INVALID"
 
-        # The proof needs no search, and the known block makes it unnecessary.
+        # A round takes two derivations and four encryptions, and no search. The rest is room for routine checks.
         before = len(cluster.calls("hsm-a"))
-        for label in ("ecb", "cbc", "ecdh") * 10:
+        for label in ("ecb", "cbc", "ecdh") * 50:
             assert USES[label](session, keys[label]) == right[label], label
         calls = Counter(cluster.calls("hsm-a")[before:])
-        assert calls["C_FindObjectsInit"] < 10 and calls["C_DeriveKey"] < 30 and calls["C_Encrypt"] < 50, calls
+        assert calls["C_FindObjectsInit"] < 50 and calls["C_DeriveKey"] < 150 and calls["C_Encrypt"] < 250, calls
 
         results = {}
         for label, use in USES.items():

@@ -51,21 +51,26 @@ final class RecentKnownAnswers: Sendable {
 extension ServicePart {
     /// The verdict of a test that is at most this old. On an HSM that is too slow to finish one in time, that of the
     /// previous test applies if it has passed. Nil if there is none.
-    func knownAnswers(of name: EndpointName, age: Duration = .zero) async -> RecentKnownAnswers.Verdict? {
+    /// - Parameter insists: Without a previous verdict, waits until the test has ended.
+    func knownAnswers(of name: EndpointName, age: Duration = .zero, insists: Bool = false) async
+        -> RecentKnownAnswers.Verdict?
+    {
         let (tests, end): (RecentKnownAnswers, ContinuousClock.Instant) = (
             handle.knownAnswers, .now + MigrationLimits.slice
         )
         if tests.begin(name, unlessPassedWithin: age) {
             Task { tests.end(name, await runKnownAnswers(on: name)) }
         }
-        while tests.state(of: name).isRunning, .now < end, !Task.isCancelled {
+        while case (true, let previous) = tests.state(of: name), .now < end || insists && previous == nil,
+            !Task.isCancelled
+        {
             try? await Task.sleep(for: .milliseconds(10))
         }
         return tests.state(of: name).verdict
     }
 
     func demandKnownAnswers(of name: EndpointName, age: Duration) async throws(ManagementError) {
-        switch await knownAnswers(of: name, age: age) {
+        switch await knownAnswers(of: name, age: age, insists: true) {
         case .passed?: return
         case .wrong(let error)?, .unknown(let error)?: throw error
         case nil:
